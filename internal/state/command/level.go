@@ -9,7 +9,8 @@ package command
 //	3  clusters created from an etcd's data: a user's epoch is derived from the password's hash
 //	4  the time and the author of each write
 //	5  purges of history
-const Level = 5
+//	6  see docs/internals/formats.md
+const Level = 6
 
 // HashedEpochs is the level from which on a user's epoch is derived from the password's hash. Members that
 // import an etcd's data have the hash but not the time when it was set.
