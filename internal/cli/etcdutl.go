@@ -100,7 +100,7 @@ func hashKVCommand(format *string) *cobra.Command {
 			})
 		},
 	}
-	c.Flags().Int64Var(&rev, "rev", 0, "hash the keys up to this revision (default the newest)")
+	cmdline.RevisionVar(c.Flags(), &rev, "rev", "hash the keys up to this revision (default the newest)")
 	return c
 }
 

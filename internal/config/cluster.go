@@ -10,6 +10,7 @@ import (
 	"github.com/keelson-db/keelson/internal/backup"
 	"github.com/keelson-db/keelson/internal/base/certs"
 	"github.com/keelson-db/keelson/internal/base/envelope"
+	"github.com/keelson-db/keelson/internal/base/units"
 	"github.com/keelson-db/keelson/internal/storage/blob"
 )
 
@@ -106,7 +107,7 @@ func (c *Config) validateCluster(raw *rawFlags) (err error) {
 	if c.BackupRetention, err = ParseRetention(raw.backupRetention); err != nil {
 		return fmt.Errorf("--backup-retention: %w", err)
 	}
-	if c.BackupVerify, err = ParseDays(raw.backupVerify); err != nil {
+	if c.BackupVerify, err = units.Duration(raw.backupVerify, 0); err != nil {
 		return fmt.Errorf("--backup-verify=%s is not a time: use 24h or 7d, or 0 to verify nothing", raw.backupVerify)
 	}
 	switch {

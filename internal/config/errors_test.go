@@ -38,7 +38,7 @@ func TestInvalidValueErrorsMatchEtcd(t *testing.T) {
 		{"--discovery-token=t", "both --discovery-token and --discovery-endpoints must be set"},
 		{"--discovery-endpoints=http://d:2379", "both --discovery-token and --discovery-endpoints must be set"},
 		{"--auto-compaction-mode=monthly", `unknown auto-compaction-mode "monthly"`},
-		{"--auto-compaction-retention=soon", `error parsing CompactionRetention: time: invalid duration "soon"`},
+		{"--auto-compaction-retention=soon", `error parsing CompactionRetention: "soon" is not a duration such as 30s, 10m, 24h or 7d`},
 		{"--compact-hash-check-time=0", "--compact-hash-check-time must be >0 (set to 0s)"},
 		{"--listen-peer-urls=http://host:1", "expected IP in URL for binding (http://host:1)"},
 		{"--listen-client-urls=http://host:1 --advertise-client-urls=http://host:1", "expected IP in URL for binding (http://host:1)"},

@@ -2,18 +2,15 @@ package config
 
 import (
 	"fmt"
-	"strconv"
 	"strings"
-	"time"
 
+	"github.com/keelson-db/keelson/internal/base/units"
 	"github.com/keelson-db/keelson/internal/state/archive"
 )
 
 // defaultHistoryRetention keeps a week. Nothing is kept of two kinds of objects that Kubernetes rewrites all the time and that
 // nobody edits: leases, which are heartbeats, and events, which are a log themselves.
 const defaultHistoryRetention = "7d,/registry/leases/=0,/registry/events/=0"
-
-const day = 24 * time.Hour
 
 // readHistory fills the settings of the archive.
 func (c *Config) readHistory(retention string, maxBytes uint) error {
@@ -27,7 +24,7 @@ func (c *Config) readHistory(retention string, maxBytes uint) error {
 		if i := strings.LastIndexByte(text, '='); i >= 0 {
 			prefix, value = text[:i], text[i+1:]
 		}
-		kept, err := ParseDays(value)
+		kept, err := units.Duration(value, 0)
 		if err != nil {
 			return fmt.Errorf("--history-retention=%s: %q is not a time: use 7d, 12h or 0, or PREFIX=TIME for the keys with a prefix", retention, value)
 		}
@@ -38,17 +35,4 @@ func (c *Config) readHistory(retention string, maxBytes uint) error {
 		c.History.Retentions = append(c.History.Retentions, archive.Retention{Prefix: prefix, Keep: kept.Milliseconds()})
 	}
 	return nil
-}
-
-// ParseDays parses a duration that may also be a number of days, such as 7d.
-func ParseDays(value string) (time.Duration, error) {
-	if text, ok := strings.CutSuffix(value, "d"); ok {
-		days, err := strconv.ParseUint(text, 10, 16)
-		return time.Duration(days) * day, err
-	}
-	d, err := time.ParseDuration(value)
-	if err == nil && d < 0 {
-		err = strconv.ErrRange
-	}
-	return d, err
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/keelson-db/keelson/internal/backup"
+	"github.com/keelson-db/keelson/internal/base/units"
 )
 
 // ParseRetention parses which moments of a continuous backup are kept: rules such as 7d, for every moment of the last seven days,
@@ -30,7 +31,7 @@ func ParseRetention(text string) (r backup.Retention, err error) {
 }
 
 func positiveDays(text string) (time.Duration, error) {
-	d, err := ParseDays(text)
+	d, err := units.Duration(text, 0)
 	if err == nil && d == 0 {
 		err = errors.New("it must be positive")
 	}

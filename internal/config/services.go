@@ -5,8 +5,10 @@ import (
 	"fmt"
 	"math"
 	"strconv"
+	"strings"
 	"time"
 
+	"github.com/keelson-db/keelson/internal/base/units"
 	"github.com/keelson-db/keelson/internal/service/authn"
 	"github.com/keelson-db/keelson/internal/service/maintenance"
 )
@@ -68,9 +70,15 @@ func parseRetention(mode, value string) (int64, error) {
 		}
 		return int64(n) * int64(time.Hour), nil
 	}
-	d, err := time.ParseDuration(value)
+	if n, err := units.Revision(value); err == nil && mode == CompactionRevision {
+		return n, nil
+	}
+	d, err := units.SignedDuration(value)
 	if err != nil {
 		return 0, fmt.Errorf("error parsing CompactionRetention: %w", err)
+	}
+	if mode == CompactionRevision && strings.ContainsAny(value, "dw") {
+		return 0, fmt.Errorf("error parsing CompactionRetention: %s is not a number of revisions: use --auto-compaction-mode=periodic for a time", value)
 	}
 	if d < 0 {
 		return 0, fmt.Errorf("error parsing CompactionRetention: %s is negative", value)

@@ -8,6 +8,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/keelson-db/keelson/internal/base/units"
 )
 
 // kind says how a config file writes a value.
@@ -62,7 +64,7 @@ func scalar[T any](k kind, field *T, parse func(string) (T, error)) value {
 }
 
 func boolean(field *bool) value           { return scalar(kindBool, field, strconv.ParseBool) }
-func duration(field *time.Duration) value { return scalar(kindDuration, field, time.ParseDuration) }
+func duration(field *time.Duration) value { return measured(kindDuration, field, units.SignedDuration) }
 func text(field *string) value            { return textual(kindText, field, verbatim) }
 func gates(field *map[string]bool) value  { return textual(kindGates, field, parseGates) }
 func origins(field *[]string) value       { return textual(kindOrigins, field, parseOrigins) }
@@ -92,6 +94,37 @@ func unsigned[T uint | uint32 | uint64](field *T) value {
 
 func integer[T int | int64](field *T) value {
 	return scalar(kindOther, field, func(text string) (T, error) { return narrow[T](strconv.ParseInt(text, 0, 64)) })
+}
+
+// size binds a number of bytes, which may have a unit.
+func size[T uint | uint64 | int64](field *T) value { return quantity(field, units.Size) }
+
+// count binds a number of the given units of time, which may also be written as a duration.
+func count(field *uint, unit time.Duration) value {
+	return quantity(field, func(text string) (int64, error) { return units.Count(text, unit) })
+}
+
+// quantity binds a bare number, which is read as etcd reads it, or one with a unit.
+func quantity[T uint | uint64 | int64](field *T, withUnit func(string) (int64, error)) value {
+	return measured(kindOther, field, func(text string) (T, error) {
+		if n, err := strconv.ParseUint(text, 0, 64); err == nil && T(n) >= 0 {
+			return narrow[T](n, nil)
+		}
+		if n, err := strconv.ParseInt(text, 0, 64); err == nil && T(n) < 0 {
+			return T(n), nil
+		}
+		return narrow[T](withUnit(text))
+	})
+}
+
+// measured is scalar for a value with a unit, whose errors say how to write it.
+func measured[T any](k kind, field *T, parse func(string) (T, error)) value {
+	return value{kind: k, parse: func(text string) (_ string, err error) {
+		if *field, err = parse(text); err != nil {
+			return "", fmt.Errorf("parse error: %w", err)
+		}
+		return fmt.Sprint(*field), nil
+	}}
 }
 
 // narrow converts a parsed number to a type that may be too small for it.

@@ -11,6 +11,8 @@ import (
 	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"github.com/keelson-db/keelson/internal/base/units"
 )
 
 // target is what a URL names: a key, or all keys with a prefix, and how to read or write them.
@@ -76,11 +78,11 @@ func (t *target) set(name, value string) (err error) {
 	case "after":
 		t.after = value
 	case "before":
-		t.before, err = parsePositive(value)
+		t.before, err = units.Revision(value)
 	case "children":
 		t.children, err = parseSwitch(value)
 	case "from":
-		t.from, err = parsePositive(value)
+		t.from, err = units.Revision(value)
 	case "history":
 		t.history, err = parseSwitch(value)
 	case "keys":
@@ -92,17 +94,17 @@ func (t *target) set(name, value string) (err error) {
 	case "preview":
 		t.preview, err = parseSwitch(value)
 	case "revision":
-		t.revision, err = parsePositive(value)
+		t.revision, err = units.Revision(value)
 	case "skip-changed":
 		t.skipChanged, err = parseSwitch(value)
 	case "to":
-		t.to, err = parsePositive(value)
+		t.to, err = units.Revision(value)
 	case "ttl":
 		if t.keepTTL = value == "keep"; !t.keepTTL {
 			t.ttl, err = parseTTL(value)
 		}
 	case "undo":
-		t.undoFirst, t.undoLast, err = parseRevisions(value)
+		t.undoFirst, t.undoLast, err = units.Revisions(value)
 	case "watch":
 		t.watch, err = parseSwitch(value)
 	}
@@ -177,21 +179,12 @@ func parsePositive(value string) (int64, error) {
 	return n, nil
 }
 
-// parseRevisions parses a revision such as 7, or the first and the last one such as 7-9.
-func parseRevisions(value string) (first, last int64, err error) {
-	from, to, several := strings.Cut(value, "-")
-	if first, err = parsePositive(from); err != nil || !several {
-		return first, first, err
-	}
-	if last, err = parsePositive(to); err == nil && last < first {
-		err = fmt.Errorf("%q does not begin with the first revision", value)
-	}
-	return first, last, err
-}
-
 func parseTTL(value string) (time.Duration, error) {
-	d, err := time.ParseDuration(value)
-	if err != nil || d <= 0 {
+	d, err := units.Duration(value, time.Second)
+	if err != nil {
+		return 0, fmt.Errorf("%w; ttl may also be keep", err)
+	}
+	if d == 0 {
 		return 0, fmt.Errorf("%q is not a duration such as 30s, 10m or 24h, nor keep", value)
 	}
 	return d, nil

@@ -30,6 +30,11 @@ func TimeThrough(text string, now time.Time) (time.Time, error) {
 	return at, err
 }
 
+// IsRelative reports whether a text that Time accepts is a duration before now.
+func IsRelative(text string) bool {
+	return !timePattern.MatchString(strings.ToUpper(strings.TrimSpace(text)))
+}
+
 // FormatTime returns a time with its zone, in a form that Time parses.
 func FormatTime(at time.Time) string { return at.Format("2006-01-02 15:04:05 -0700 MST") }
 

@@ -87,6 +87,15 @@ func Duration(text string, bare time.Duration) (time.Duration, error) {
 	return time.Duration(sum.Int64()), nil
 }
 
+// SignedDuration is Duration for flags, in which Go's and etcd's programs accept a minus sign.
+func SignedDuration(text string) (time.Duration, error) {
+	if rest, negative := strings.CutPrefix(text, "-"); negative {
+		d, err := Duration(rest, 0)
+		return -d, err
+	}
+	return Duration(text, 0)
+}
+
 func durationUnit(name string) (time.Duration, error) {
 	switch name {
 	case "":

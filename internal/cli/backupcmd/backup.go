@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/keelson-db/keelson/internal/backup"
+	"github.com/keelson-db/keelson/internal/base/units"
 	"github.com/keelson-db/keelson/internal/cli/cmdline"
 	"github.com/keelson-db/keelson/internal/migrate/etcdimport"
 	"github.com/keelson-db/keelson/internal/state"
@@ -38,7 +39,7 @@ func (b *backupTarget) flags(c *cobra.Command) {
 	f := c.Flags()
 	f.StringVar(&b.url, "from", "", "restore from the continuous backup at this URL, as --backup of the server names it")
 	f.StringVar(&b.at, "at", "", "with --from: restore the state at this time, such as '2026-12-17 03:12:05' or 2026-12-17T02:12:05Z (default the newest)")
-	f.Int64Var(&b.revision, "revision", 0, "with --from: restore the state at this revision")
+	cmdline.RevisionVar(f, &b.revision, "revision", "with --from: restore the state at this revision")
 	cmdline.EncryptionKeyFlag(f)
 	f.StringVar(&b.before, "before", "", "with --from: restore the state before the last change of a key, such as 'delete of /app/*' or 'put of /app/config'; with --at or --revision the last one up to then")
 	f.StringVar(&b.workDir, "work-dir", "", "with --from: directory for temporary files, which need as much space as the whole state (default that of the system)")
@@ -51,13 +52,18 @@ func (b *backupTarget) given(c *cobra.Command) bool {
 }
 
 // fixed reports whether the flags name the same moment whenever the command runs. --before alone names another one after each
-// change, and a restore of keys changes them too.
-func (b *backupTarget) fixed() bool { return b.before == "" || b.at != "" || b.revision != 0 }
+// change, and a restore of keys changes them too; --at 10m moves with the clock.
+func (b *backupTarget) fixed() bool {
+	return b.revision != 0 || b.at == "" && b.before == "" || b.at != "" && !units.IsRelative(b.at)
+}
 
 // again says how to repeat a restore of keys.
 func (b *backupTarget) again() string {
 	if b.fixed() {
 		return "run the command again"
+	}
+	if b.before == "" {
+		return fmt.Sprintf("run the command again with --at %s", cmdline.FormatTime(b.target.Time))
 	}
 	return fmt.Sprintf("run the command again with --revision %d instead of --before", b.target.Revision)
 }
@@ -80,9 +86,10 @@ func (b *backupTarget) parse(c *cobra.Command) error {
 	b.target.Revision, b.stderr = mvcc.Rev(b.revision), c.ErrOrStderr()
 	if b.at != "" {
 		var err error
-		if b.target.Time, err = parseTime(b.at); err != nil {
-			return err
+		if b.target.Time, err = units.TimeThrough(b.at, time.Now()); err != nil {
+			return cmdline.UsageErrorf("--at %w", err)
 		}
+		cmdline.EchoTime(c, b.at, b.target.Time)
 	}
 	keys, err := cmdline.EncryptionKeys(c)
 	if err != nil {
@@ -92,19 +99,6 @@ func (b *backupTarget) parse(c *cobra.Command) error {
 		return cmdline.UsageErrorf("--from: %w", err)
 	}
 	return nil
-}
-
-// parseTime parses a time in the local time zone or with a zone. A time without a fraction includes the whole second.
-func parseTime(text string) (time.Time, error) {
-	for _, layout := range []string{time.RFC3339Nano, time.DateTime, "2006-01-02 15:04"} {
-		if at, err := time.ParseInLocation(layout, text, time.Local); err == nil {
-			if !strings.Contains(text, ".") && layout != "2006-01-02 15:04" {
-				at = at.Add(time.Second - time.Nanosecond)
-			}
-			return at, nil
-		}
-	}
-	return time.Time{}, cmdline.UsageErrorf("--at %q is not a time: write it as '2026-12-17 03:12:05', or with a time zone as 2026-12-17T03:12:05Z", text)
 }
 
 // catalog returns the backup of the cluster. If the target is a time that has just passed, it waits for the cluster to confirm

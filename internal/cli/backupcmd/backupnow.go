@@ -34,7 +34,7 @@ func backupNowCommand() *cobra.Command {
 			"  keelson backup now before-upgrade.db",
 		Args: cmdline.ArgumentCount(0, 1),
 	}
-	c.Flags().DurationVar(&wait, "wait", defaultBackupWait, "how long to wait")
+	cmdline.DurationVar(c.Flags(), &wait, "wait", defaultBackupWait, "how long to wait")
 	return cmdline.ClientCommand(c, func(ctx context.Context, x *cmdline.Connection, args []string) error {
 		if err := useOneEndpoint(ctx, x); err != nil {
 			return err

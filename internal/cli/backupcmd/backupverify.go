@@ -27,7 +27,7 @@ func backupVerifyCommand() *cobra.Command {
 	}
 	f := c.Flags()
 	f.StringVar(&b.at, "at", "", "verify the state at this time, such as '2026-12-17 03:12:05' (default everything)")
-	f.Int64Var(&b.revision, "revision", 0, "verify the state at this revision")
+	cmdline.RevisionVar(f, &b.revision, "revision", "verify the state at this revision")
 	f.StringVar(&b.cluster, "cluster", "", "the cluster, as \"keelson backup list\" names it, if there are several")
 	f.StringVar(&b.workDir, "work-dir", "", "directory for temporary files, which need as much space as the whole state (default that of the system)")
 	return cmdline.PrintingCommand(c, func(out *cmdline.Printer, args []string) error {

@@ -31,7 +31,7 @@ func doctorCommand() *cobra.Command {
 			"  keelson doctor --endpoints 10.0.0.1:2379 -o json",
 		Args: cmdline.ArgumentCount(0, 0),
 	}
-	c.Flags().DurationVar(&interval, "interval", defaultDoctorInterval, "how long to observe the members; a longer time finds rarer problems")
+	cmdline.DurationVar(c.Flags(), &interval, "interval", defaultDoctorInterval, "how long to observe the members; a longer time finds rarer problems")
 	c.Flags().StringSliceVar(&ignored, "ignore", nil, "IDs of findings that are intended, such as member-far-away")
 	return cmdline.DiagnosticCommand(c, func(ctx context.Context, x *cmdline.Connection, _ []string) error {
 		if interval <= 0 {

@@ -58,7 +58,7 @@ func topCommand() *cobra.Command {
 	}
 	f := c.Flags()
 	f.BoolVar(&o.once, "once", false, "print the table once and exit")
-	f.DurationVar(&o.interval, "interval", defaultTopInterval, "time between two updates")
+	cmdline.DurationVar(f, &o.interval, "interval", defaultTopInterval, "time between two updates")
 	f.Uint32Var(&o.depth, "depth", 2, fmt.Sprintf("number of slashes in a prefix, 1 to %d", meter.MaxDepth))
 	f.StringVar(&o.order, "sort", "calls", "order of the rows: calls, reads, writes, bytes or events")
 	cmdline.CompleteFlag(c, "sort", "calls", "reads", "writes", "bytes", "events")

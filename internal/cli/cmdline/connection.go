@@ -78,7 +78,7 @@ func (x *Connection) Flags(c *cobra.Command) {
 	f := c.Flags()
 	f.StringSliceVar(&x.Endpoints, "endpoints", nil, "client addresses of the servers, separated by commas (default "+defaultEndpoint+
 		"; environment: KEELSON_ENDPOINTS or ETCDCTL_ENDPOINTS)")
-	f.DurationVar(&x.Timeout, "command-timeout", DefaultTimeout, "time limit of one request; raise it for slow networks or busy servers")
+	DurationVar(f, &x.Timeout, "command-timeout", DefaultTimeout, "time limit of one request; raise it for slow networks or busy servers")
 	FormatFlag(c, &x.Format)
 	x.Secure.Flags(c)
 }

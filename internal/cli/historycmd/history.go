@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"math"
-	"strconv"
 	"strings"
 	"time"
 
@@ -16,8 +15,8 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/keelson-db/keelson/internal/base/units"
 	"github.com/keelson-db/keelson/internal/cli/cmdline"
-	"github.com/keelson-db/keelson/internal/config"
 	"github.com/keelson-db/keelson/internal/pb/keelsonpb"
 )
 
@@ -111,8 +110,8 @@ func diffCommand() *cobra.Command {
 		Use:   "diff TIME|REVISION [REVISION] [PREFIX]",
 		Short: "Print what differs between two revisions, or since a time",
 		Long: "Print the keys that differ between two revisions, or between a revision and now, with the author of the last\n" +
-			"change. The first revision may also be a time before now, such as 10m, 24h or 7d. With a prefix, only keys that\n" +
-			"begin with it are compared.",
+			"change. The first revision may also be a time, such as '2026-12-25 18:00', or 10m or 7d before now. With a prefix,\n" +
+			"only keys that begin with it are compared.",
 		Example: "  keelson diff 24h app/\n" +
 			"  keelson diff 1200\n" +
 			"  keelson diff 1200 1300 app/",
@@ -120,15 +119,16 @@ func diffCommand() *cobra.Command {
 	}
 	return cmdline.ClientCommand(c, func(ctx context.Context, x *cmdline.Connection, args []string) error {
 		r := new(keelsonpb.ChangesRequest)
-		var since int64 // in milliseconds since 1970; 0 without a time
-		age, err := config.ParseDays(args[0])
-		if err == nil && age > 0 {
-			since = time.Now().Add(-age).UnixMilli()
-		} else if r.From, err = parseRevision(args[0]); err != nil {
-			return err
+		var since time.Time
+		var err error
+		if r.From, err = units.Revision(args[0]); err != nil {
+			if since, err = units.Time(args[0], time.Now()); err != nil {
+				return cmdline.UsageErrorf("%q is not a revision, and %w", args[0], err)
+			}
+			cmdline.EchoTime(c, args[0], since)
 		}
 		args = args[1:]
-		if len(args) > 0 {
+		if len(args) > 1 || len(args) == 1 && !strings.Contains(args[0], ".") { // 192.168.100 is a prefix
 			if r.To, err = parseRevision(args[0]); err == nil {
 				args = args[1:]
 			} else if len(args) > 1 {
@@ -136,13 +136,8 @@ func diffCommand() *cobra.Command {
 			}
 		}
 		r.Key, r.RangeEnd = PrefixRange(args)
-		if since > 0 {
-			// Among all keys, there is a change at every revision. Users without permission for all have to look at theirs.
-			all, end := PrefixRange(nil)
-			if r.From, err = revisionAt(ctx, x, all, end, since); errors.Is(err, rpctypes.ErrPermissionDenied) {
-				r.From, err = revisionAt(ctx, x, r.Key, r.RangeEnd, since)
-			}
-			if err != nil {
+		if !since.IsZero() {
+			if r.From, err = RevisionBefore(ctx, x, r.Key, r.RangeEnd, since); err != nil {
 				return err
 			}
 		}
@@ -159,6 +154,20 @@ func diffCommand() *cobra.Command {
 		}
 		return printChanges(x.Out, out)
 	})
+}
+
+// RevisionBefore returns a revision at which the given keys were as they were just before a time.
+func RevisionBefore(ctx context.Context, x *cmdline.Connection, key, end []byte, at time.Time) (int64, error) {
+	if at.After(time.Now().Add(time.Second)) {
+		return 0, cmdline.UsageErrorf("%s is in the future: check the date and the time zone", units.FormatTime(at))
+	}
+	// Among all keys, there is a change at every revision. Users without permission for all have to look at theirs.
+	all, allEnd := PrefixRange(nil)
+	rev, err := revisionAt(ctx, x, all, allEnd, at.UnixMilli())
+	if errors.Is(err, rpctypes.ErrPermissionDenied) {
+		return revisionAt(ctx, x, key, end, at.UnixMilli())
+	}
+	return rev, err
 }
 
 // revisionAt returns the revision before the first change of the given keys at or after a time, in milliseconds since 1970. It
@@ -208,8 +217,8 @@ func changeAfter(ctx context.Context, x *cmdline.Connection, key, end []byte, re
 }
 
 func parseRevision(text string) (int64, error) {
-	n, err := strconv.ParseInt(text, 10, 64)
-	if err != nil || n <= 0 {
+	n, err := units.Revision(text)
+	if err != nil {
 		return 0, cmdline.UsageErrorf("%q is not a revision: \"keelson history KEY\" and \"keelson status\" print some", text)
 	}
 	return n, nil

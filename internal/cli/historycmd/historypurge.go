@@ -63,7 +63,7 @@ func purgeCommand() *cobra.Command {
 	f.BoolVar(&p.prefix, "prefix", false, "purge all keys that begin with KEY")
 	f.BoolVar(&p.yes, "yes", false, "do not ask for confirmation")
 	f.BoolVar(&p.preview, "preview", false, "only print what would be removed")
-	f.DurationVar(&p.wait, "wait", defaultPurgeWait, "how long to wait for the members; they go on afterwards")
+	cmdline.DurationVar(f, &p.wait, "wait", defaultPurgeWait, "how long to wait for the members; they go on afterwards")
 	f.Int64Var(&limit, "limit", defaultVersions, "")
 	f.Lookup("limit").Hidden = true
 	return cmdline.ClientCommand(c, func(ctx context.Context, x *cmdline.Connection, args []string) error {

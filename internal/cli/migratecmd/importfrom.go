@@ -37,8 +37,8 @@ type onlineImport struct {
 func (i *onlineImport) flags(c *cobra.Command) {
 	f := c.Flags()
 	f.StringSliceVar(&i.conn.Endpoints, "from", nil, "client URLs of the running etcd to copy, separated by commas, or the URL of the SQL database of a stopped kine")
-	f.DurationVar(&i.conn.Timeout, "command-timeout", cmdline.DefaultTimeout, "time limit of one request to the etcd")
-	f.DurationVar(&i.idle, "finish-when-idle", 0, "finish when the etcd has had no writes for this time, such as 10s; 0 waits for Enter")
+	cmdline.DurationVar(f, &i.conn.Timeout, "command-timeout", cmdline.DefaultTimeout, "time limit of one request to the etcd")
+	cmdline.DurationVar(f, &i.idle, "finish-when-idle", 0, "finish when the etcd has had no writes for this time, such as 10s; 0 waits for Enter")
 	f.BoolVar(&i.partial, partialFlag, false, "go on although the etcd has data that cannot be imported, such as keys of the v2 API")
 	i.conn.Secure.Flags(c)
 	i.DatastoreFlag(c)

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/golang-jwt/jwt/v5"
+
+	"github.com/keelson-db/keelson/internal/base/units"
 )
 
 // etcd's errors for invalid options.
@@ -77,7 +79,7 @@ func splitSpec(text string) (kind string, options map[string]string, err error) 
 func parseJWTSpec(options map[string]string) (spec, error) {
 	s := spec{kind: kindJWT, ttl: defaultJWTTTL, public: options[optPublic], private: options[optPrivate]}
 	if text := options[optTTL]; text != "" {
-		ttl, err := time.ParseDuration(text)
+		ttl, err := units.Duration(text, 0)
 		if err != nil || ttl <= 0 {
 			return spec{}, optionsError("ttl=%s is not a valid lifetime of a token; write a number above 0 and a unit, as in ttl=5m", text)
 		}

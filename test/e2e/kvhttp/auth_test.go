@@ -82,7 +82,7 @@ type permissionCase struct {
 func permissionCases() []permissionCase {
 	readers, writers, both, all := []string{reader, ranger, root}, []string{writer, ranger, root}, []string{ranger, root}, []string{root}
 	cases := []permissionCase{
-		{"PUT /kv/k", nil, writers}, {"PUT /kv/k?ttl=1h", nil, writers}, {"PUT /kv/k2", nil, both}, {"PUT /kv/secret", nil, all}, {"PUT /kv/secret?ttl=1h", nil, all},
+		{"PUT /kv/k", nil, writers}, {"PUT /kv/k?ttl=1h", nil, writers}, {"PUT /kv/k2", nil, both}, {"PUT /kv/secret", nil, all}, {"PUT /kv/secret?ttl=1d", nil, all},
 		{"PUT /kv/k", []string{"If-Match", "*"}, both}, {"PUT /kv/k", []string{"If-None-Match", "*"}, both},
 		{"PUT /kv/k", []string{"If-Match", `"1", "2"`}, both}, {"PUT /kv/k", []string{"If-Match", `"x"`}, both},
 		{"DELETE /kv/k", nil, writers}, {"DELETE /kv/k2", nil, both}, {"DELETE /kv/secret", nil, all}, {"DELETE /kv/k?prefix", nil, both}, {"DELETE /kv/?prefix", nil, all},

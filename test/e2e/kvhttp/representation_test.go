@@ -129,7 +129,7 @@ func TestParametersAreChecked(t *testing.T) {
 		"GET /kv/a?perfix": "no parameter", "DELETE /kv/a?keys": "no parameter", "PUT /kv/a?prefix": "no parameter", "GET /kv/a?ttl=1s": "no parameter",
 		"GET /kv/?prefix=a": "neither true nor false", "GET /kv/a?limit=2": "add prefix", "GET /kv/a?keys": "add prefix", "GET /kv/a?after=a": "add prefix",
 		"GET /kv/a?prefix&limit=0": "positive", "GET /kv/a?revision=-1": "positive", "GET /kv/a?prefix&after=b": "begin with the prefix",
-		"GET /kv/a?prefix&prefix": "more than once", "PUT /kv/a?ttl=30": "30s", "PUT /kv/a?ttl=-1s": "30s", "GET /kv/a?%zz": "not valid",
+		"GET /kv/a?prefix&prefix": "more than once", "PUT /kv/a?ttl=3h0": "30s", "PUT /kv/a?ttl=-1s": "30s", "GET /kv/a?%zz": "not valid",
 		"GET /kv/a?prefix;keys": "not valid", "GET /kv/a?watch&limit=1": "add prefix", "GET /kv/a?prefix&watch&limit=1": "no pages",
 	} {
 		n.run(t, []step{{request: request, status: 400, want: want}})

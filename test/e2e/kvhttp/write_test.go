@@ -61,7 +61,7 @@ func TestTTL(t *testing.T) {
 	if out, err := n.Client().TimeToLive(t.Context(), first); err != nil || out.GrantedTTL != 3601 || leases() != 1 {
 		t.Fatalf("the lease is %+v, %v, of %d", out, err, leases())
 	}
-	n.run(t, []step{{request: "PUT /kv/a?ttl=2h", body: "2", status: 204, tag: `"3"`}})
+	n.run(t, []step{{request: "PUT /kv/a?ttl=7200", body: "2", status: 204, tag: `"3"`}})
 	second := lease()
 	if second == first || second == 0 {
 		t.Errorf("the second PUT has the lease %x, the first one %x", second, first)
