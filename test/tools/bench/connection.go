@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"bytes"
 	"context"
+	"crypto/tls"
 	"fmt"
 	"net"
 	"time"
@@ -62,9 +63,19 @@ type event struct {
 
 // dial connects and exchanges settings. The deadline applies to the handshake only.
 func dial(address string, deadline time.Time) (*connection, error) {
+	return dialWith(address, nil, deadline)
+}
+
+// dialWith is dial with TLS, unless its configuration is nil.
+func dialWith(address string, secure *tls.Config, deadline time.Time) (*connection, error) {
 	socket, err := (&net.Dialer{Deadline: deadline}).DialContext(context.Background(), "tcp", address)
 	if err != nil {
 		return nil, fmt.Errorf("dial: %w", err)
+	}
+	if secure != nil {
+		secure.NextProtos = []string{"h2"}
+		secure.ServerName, _, _ = net.SplitHostPort(address)
+		socket = tls.Client(socket, secure)
 	}
 	c := &connection{
 		socket: socket,

@@ -164,6 +164,7 @@ func parseFlags(args []string, stderr io.Writer) (settings, error) {
 	flags.StringVar(&set.write, "write", "", "measure the headline rows and replace their table in this Markdown `document`")
 	flags.StringVar(&set.profile, "profile", "", "`directory` for processor profiles of the servers and their summaries, by row")
 	flags.StringVar(&set.dir, "dir", "", "`directory` for the servers' data (default the system's temporary directory)")
+	set.addKubeFlags(flags)
 	if err := flags.Parse(args); err != nil {
 		return set, err
 	}
@@ -202,7 +203,8 @@ func parseFlags(args []string, stderr io.Writer) (settings, error) {
 			set.pairs = quickPairs
 		}
 	}
-	return set, nil
+	err := set.completeKubeFlags()
+	return set, err
 }
 
 // rowIDs returns the IDs of all rows.

@@ -12,18 +12,22 @@ func (r report) notes(on sheet) string {
 	line := func(format string, args ...any) { fmt.Fprintf(&b, "- "+format+"\n", args...) }
 	members, processes := "one member", "the server process"
 	switch on {
-	case sheetCluster:
+	case sheetCluster, sheetKubernetes:
 		members, processes = fmt.Sprintf("%d members", clusterSize), "all members' processes"
 	case sheetDatastore:
 		members, processes = fmt.Sprintf("%d servers above one database", datastoreServers), "both servers' processes and all of PostgreSQL's"
 	}
-	line("Servers and client share the processors and the disk; connections use loopback without TLS; %s.", members)
+	security := "without TLS"
+	if on == sheetKubernetes {
+		security = "with mutual TLS"
+	}
+	line("Servers and client share the processors and the disk; connections use loopback %s; %s.", security, members)
 	line("Each figure is the median of all blocks. The ratio is %s ÷ %s for costs and %s ÷ %s for throughput, so a ratio "+
 		"above 1 favours %s. It is the median of the ratios within pairs of consecutive blocks (ABBA order); the range "+
 		"shows the smallest and the largest.", r.B, r.A, r.A, r.B, r.A)
 	line("Server CPU is the user and system time of %s per operation (per event for watches). It is the most reliable "+
 		"figure: the client runs on the same processors, which limits every throughput ratio.", processes)
-	if on != sheetShared {
+	if on != sheetShared && on != sheetKubernetes {
 		line("Keys have %d bytes and values %d incompressible bytes, unless the row says otherwise.", keySize, valueSize)
 	}
 	if on == sheetMaintenance || on == sheetCluster {
@@ -32,6 +36,8 @@ func (r report) notes(on sheet) string {
 	switch on {
 	case sheetMaintenance:
 		r.maintenanceNotes(line)
+	case sheetKubernetes:
+		kubeNotes(line)
 	case sheetShared:
 		sharedNotes(line)
 	case sheetCluster:

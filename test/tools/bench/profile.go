@@ -57,6 +57,13 @@ func (r *run) profileTo(dir string) error {
 func (r *run) profiled(
 	ctx context.Context, row string, servers []*server, measure func() (measurement, error),
 ) (measurement, error) {
+	return r.profiledFor(ctx, row, r.loadTime(), servers, measure)
+}
+
+// profiledFor is profiled with profiles of the given length.
+func (r *run) profiledFor(
+	ctx context.Context, row string, span time.Duration, servers []*server, measure func() (measurement, error),
+) (measurement, error) {
 	if r.profiler == nil || !servers[0].product.profiled {
 		return measure()
 	}
@@ -66,7 +73,7 @@ func (r *run) profiled(
 	for _, s := range servers {
 		path := fmt.Sprintf("%s-%d.pprof", name, len(profile.files))
 		profile.files = append(profile.files, path)
-		group.Go(func() error { return s.profile(ctx, r.loadTime(), path) })
+		group.Go(func() error { return s.profile(ctx, span, path) })
 	}
 	m, err := measure()
 	if failed := group.Wait(); err == nil {
@@ -84,24 +91,29 @@ func (r *run) profiled(
 
 // profile writes a processor profile of a server to a file.
 func (s *server) profile(ctx context.Context, span time.Duration, path string) error {
-	url := fmt.Sprintf("http://%s/debug/pprof/profile?seconds=%d", s.address, int(span.Seconds()))
-	request, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
+	data, err := s.get(ctx, fmt.Sprintf("/debug/pprof/profile?seconds=%d", int(span.Seconds())))
 	if err != nil {
-		return fmt.Errorf("profile %s: %w", s.product.name, err)
+		return err
 	}
-	reply, err := http.DefaultClient.Do(request)
+	return os.WriteFile(path, data, 0o644)
+}
+
+// get returns the body of a server's HTTP resource.
+func (s *server) get(ctx context.Context, path string) ([]byte, error) {
+	request, err := http.NewRequestWithContext(ctx, http.MethodGet, s.config.tls.scheme()+s.address+path, nil)
 	if err != nil {
-		return fmt.Errorf("profile %s: %w", s.product.name, err)
+		return nil, err
+	}
+	reply, err := (&http.Transport{TLSClientConfig: s.config.tls.config(), DisableKeepAlives: true}).RoundTrip(request)
+	if err != nil {
+		return nil, fmt.Errorf("get %s of %s: %w", path, s.product.name, err)
 	}
 	defer func() { _ = reply.Body.Close() }()
 	data, err := io.ReadAll(reply.Body)
-	if err != nil {
-		return fmt.Errorf("profile %s: %w", s.product.name, err)
+	if err == nil && reply.StatusCode != http.StatusOK {
+		err = fmt.Errorf("get %s of %s: %s: %s", path, s.product.name, reply.Status, data)
 	}
-	if reply.StatusCode != http.StatusOK {
-		return fmt.Errorf("profile %s: %s: %s", s.product.name, reply.Status, data)
-	}
-	return os.WriteFile(path, data, 0o644)
+	return data, err
 }
 
 // summarizeProfiles writes the functions that used most processor time: by their own time, then by that with all

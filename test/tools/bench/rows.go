@@ -36,12 +36,14 @@ const (
 	sheetResources sheet = "resources"
 	// sheetCluster has the rows about clusters of three members.
 	sheetCluster sheet = "cluster"
+	// sheetKubernetes has the rows about Kubernetes' load.
+	sheetKubernetes sheet = "kubernetes"
 	// sheetDatastore has the rows about servers above a SQL database, which are compared with kine only.
 	sheetDatastore sheet = "datastore"
 )
 
 func sheets() []sheet {
-	return []sheet{sheetData, sheetResources, sheetMaintenance, sheetShared, sheetCluster, sheetDatastore}
+	return []sheet{sheetKubernetes, sheetData, sheetResources, sheetMaintenance, sheetShared, sheetCluster, sheetDatastore}
 }
 
 // The metrics of several groups.
@@ -96,6 +98,7 @@ type group struct {
 // groups lists all groups in the order of the table.
 func groups() []group {
 	return []group{
+		kubeGroup("kube", "pod", "5 KB"), kubeGroup("largepod", "largepod", "22 KB"),
 		putGroup(), putRateGroup(), readGroup(), h2loadGroup(), createGroup(), watchGroup(), startGroup(), smallGroup(),
 		importGroup(),
 		authGroup(), loginGroup(), storeGroup(), compactGroup(), sharedGroup(),
@@ -109,6 +112,9 @@ type options struct {
 	rows  []string // chosen row IDs or prefixes of IDs; empty means all
 	pairs int
 	quick bool
+	// pods and duration are the size of the store and the length of a load in the rows about Kubernetes.
+	pods     int
+	duration time.Duration
 	// datastore chooses the rows about servers above a SQL database instead of all others.
 	datastore bool
 }

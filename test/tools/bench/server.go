@@ -37,6 +37,7 @@ type memberConfig struct {
 	initialCluster string       // value of --initial-cluster
 	flags          []string     // additional flags
 	syncDelay      *syncDelayer // delays its syncs, unless nil
+	tls            *identity    // nil means plain text
 	datastore      string       // URL of the SQL database in which servers without peers keep their data
 }
 
@@ -94,14 +95,14 @@ func (p product) arguments(at memberConfig) []string {
 	}
 	all := []string{
 		"--name", at.name, "--data-dir", at.dir,
-		"--listen-client-urls", "http://" + at.client, "--advertise-client-urls", "http://" + at.client,
+		"--listen-client-urls", at.tls.scheme() + at.client, "--advertise-client-urls", at.tls.scheme() + at.client,
 		"--quota-backend-bytes", quotaBytes, "--log-level", "error",
 	}
 	if at.datastore != "" {
 		return append(all, "--datastore", at.datastore)
 	}
 	return append(all,
-		"--listen-peer-urls", "http://"+at.peer, "--initial-advertise-peer-urls", "http://"+at.peer,
+		"--listen-peer-urls", at.tls.scheme()+at.peer, "--initial-advertise-peer-urls", at.tls.scheme()+at.peer,
 		"--initial-cluster", at.initialCluster)
 }
 
@@ -196,7 +197,7 @@ func (s *server) once(path string, request []byte, reply proto.Message) error {
 
 // dial opens one connection.
 func (s *server) dial() (*connection, error) {
-	c, err := dial(s.address, time.Now().Add(startTimeout))
+	c, err := dialWith(s.address, s.config.tls.config(), time.Now().Add(startTimeout))
 	if err != nil {
 		return nil, err
 	}
