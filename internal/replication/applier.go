@@ -59,7 +59,7 @@ func (a *Applier) RecordCounts() {
 }
 
 // outcomes holds the histograms of apply times by kind of command.
-type outcomes [command.ReportPurge + 1]metrics.Outcomes
+type outcomes [command.CountQuota + 1]metrics.Outcomes
 
 func newOutcomes(m *metrics.Set) (a outcomes) {
 	for kind, name := range map[command.Kind]string{
@@ -74,7 +74,7 @@ func newOutcomes(m *metrics.Set) (a outcomes) {
 		command.RaiseAlarm: "Alarm", command.SetDowngrade: "DowngradeInfoSet",
 		command.AnnounceMember: "ClusterMemberAttrSet", command.UpdateMember: "ClusterMemberUpdate", command.SetLevel: "ClusterVersionSet",
 		command.MarkDigest: "DigestMark", command.ReportDigest: "DigestReport", command.RenewLease: "LeaseRenew",
-		command.PurgeHistory: "Purge", command.ReportPurge: "PurgeReport",
+		command.PurgeHistory: "Purge", command.ReportPurge: "PurgeReport", command.SetQuota: "QuotaSet", command.CountQuota: "QuotaCount",
 	} {
 		a[kind] = m.Server.ApplyOutcomes(name)
 	}

@@ -24,7 +24,7 @@ const maxMarks = 2
 type Mark struct {
 	ID        uint64
 	Rev       mvcc.Rev                        // revision of the store at the mark
-	OtherHash uint64                          // digest of everything except keys: members, voters, alarms, versions, users, leases
+	OtherHash uint64                          // digest of everything except keys: members, voters, alarms, versions, users, leases, quotas
 	Reports   map[uint64]command.DigestReport // by member
 }
 
@@ -125,5 +125,6 @@ func (m *Machine) otherHash() (uint64, error) {
 		add(uint64(m.latestTime))
 		add(m.authors.digest)
 	}
+	m.quotas.Digest(h) // adds nothing without a quota, and so below feature level command.Quotas
 	return h.Sum64(), nil
 }

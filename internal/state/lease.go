@@ -31,6 +31,9 @@ func (m *Machine) revoke(r *command.LeaseRevoke) error {
 		}
 		tx := m.writer.NewTx()
 		for _, key := range m.leases.Keys(lease.ID(id)) {
+			if err := m.chargeDelete(tx, []byte(key), nil); err != nil {
+				return err
+			}
 			tx.Delete([]byte(key), nil)
 			m.counts.Deletes++
 		}

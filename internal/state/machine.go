@@ -9,10 +9,12 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 
 	"github.com/keelson-db/keelson/internal/base/invariant"
+	"github.com/keelson-db/keelson/internal/pb/keelsonpb"
 	"github.com/keelson-db/keelson/internal/state/command"
 	"github.com/keelson-db/keelson/internal/state/lease"
 	"github.com/keelson-db/keelson/internal/state/membership"
 	"github.com/keelson-db/keelson/internal/state/mvcc"
+	"github.com/keelson-db/keelson/internal/state/quota"
 	"github.com/keelson-db/keelson/internal/state/rbac"
 	"github.com/keelson-db/keelson/internal/storage"
 )
@@ -26,6 +28,7 @@ type Machine struct {
 	members *membership.Table
 	alarms  *alarms
 	authors *Authors
+	quotas  *quota.Table
 	marks   *marks
 	conf    atomic.Pointer[raftpb.ConfState]
 	level   atomic.Uint32
@@ -73,7 +76,7 @@ var ErrKeyNotFound = errors.New("key not found")
 // isCommandError reports whether err is the error of a command, which is the same on every member.
 func isCommandError(err error) bool {
 	for _, v := range [...]error{
-		ErrKeyNotFound, ErrNoSpace, ErrCorrupt, ErrBadHash,
+		ErrKeyNotFound, ErrNoSpace, ErrCorrupt, ErrBadHash, quota.ErrExceeded, quota.ErrNotFound, quota.ErrTooMany,
 		mvcc.ErrCompacted, mvcc.ErrFutureRev, lease.ErrNotFound, lease.ErrExists,
 		membership.ErrRemoved, membership.ErrExists, membership.ErrNotFound, membership.ErrNotLearner, membership.ErrPeerURLExists, membership.ErrLastVoter,
 	} {
@@ -107,6 +110,9 @@ func Open(e *storage.Engine, o mvcc.Options) (*Machine, error) {
 		return nil, err
 	}
 	if m.authors, err = OpenAuthors(e); err != nil {
+		return nil, err
+	}
+	if m.quotas, err = quota.Open(e); err != nil {
 		return nil, err
 	}
 	if err = m.openPurges(); err != nil {
@@ -206,16 +212,29 @@ func (m *Machine) apply(op command.Op) (any, mvcc.Rev, error) {
 		if err := m.checkPut(tx, op); err != nil {
 			return endTx(tx, nil, err)
 		}
+		if err := m.chargePut(tx, op); err != nil {
+			return endTx(tx, nil, err)
+		}
 		r, err := m.put(tx, op)
 		return endTx(tx, r, err)
 	case *pb.DeleteRangeRequest:
 		tx := m.writer.NewTx()
+		if err := m.chargeDelete(tx, op.Key, op.RangeEnd); err != nil {
+			return endTx(tx, nil, err)
+		}
 		r, err := m.deleteRange(tx, op)
 		return endTx(tx, r, err)
 	case *pb.TxnRequest:
 		tx := m.writer.NewTx()
 		r, err := m.txn(tx, op)
 		return endTx(tx, r, err)
+	}
+	return m.applyOther(op)
+}
+
+// applyOther executes a command that is not a write of keys.
+func (m *Machine) applyOther(op command.Op) (any, mvcc.Rev, error) {
+	switch op := op.(type) {
 	case *pb.CompactionRequest:
 		return &pb.CompactionResponse{}, m.writer.Rev(), m.writer.Compact(mvcc.Rev(op.Revision))
 	case *pb.LeaseGrantRequest:
@@ -251,6 +270,10 @@ func (m *Machine) apply(op command.Op) (any, mvcc.Rev, error) {
 	case *command.PurgeReport:
 		m.applyPurgeReport(op)
 		return nil, m.writer.Rev(), nil
+	case *keelsonpb.SetQuotaRequest:
+		return &keelsonpb.SetQuotaResponse{}, m.writer.Rev(), m.setQuota(op)
+	case *command.QuotaCount:
+		return nil, m.writer.Rev(), m.countQuota()
 	case *command.ClusterLevel:
 		return nil, m.writer.Rev(), m.raiseLevel(op.Level)
 	case *pb.AlarmRequest:
@@ -281,6 +304,7 @@ func (m *Machine) Commit(p Position) error {
 	invariant.Check(m.writer != nil, "only a group that has begun is committed")
 	invariant.Check(p.Index > m.Applied().Index, "the log is applied forwards")
 	m.writer.Finish()
+	m.quotas.Write(m.batch)
 	writeApplied(m.batch, p, m.latestTime)
 	if m.firstTime != m.founded.Load() {
 		m.batch.SetMetaInt(storage.MetaFounded, m.firstTime)
@@ -293,6 +317,7 @@ func (m *Machine) Commit(p Position) error {
 	m.auth.Publish()
 	m.alarms.publish()
 	m.authors.publish()
+	m.quotas.Publish()
 	m.writer.Publish()
 	m.writer = nil
 	m.leases.Notify()

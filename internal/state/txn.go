@@ -49,6 +49,9 @@ func (m *Machine) txn(tx *mvcc.Tx, r *pb.TxnRequest) (*pb.TxnResponse, error) {
 	if err := m.checkPath(tx, p); err != nil {
 		return nil, err
 	}
+	if err := m.chargeTxn(tx, p); err != nil {
+		return nil, err
+	}
 	m.counts.Txns++
 	return m.applyPath(tx, p)
 }

@@ -57,6 +57,8 @@ const (
 	MetaPurges       = "purges"       // keys whose history was purged, and up to which revision
 	MetaPurgeReports = "purgereports" // number of the newest purge, and which members have finished which one
 	MetaPurged       = "purged"       // number of the newest purge that this member has carried out
+
+	MetaQuotas = "quota/" // begins the name of each quota's row; see package quota
 )
 
 // MetaKey appends the key of a row in the meta table to dst.

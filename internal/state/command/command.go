@@ -5,6 +5,8 @@ import (
 	"fmt"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+
+	"github.com/keelson-db/keelson/internal/pb/keelsonpb"
 )
 
 // Kind is the type of a command. The numbers are on disk and are never reused.
@@ -45,6 +47,9 @@ const (
 
 	PurgeHistory Kind = 28 // *Purge
 	ReportPurge  Kind = 29 // *PurgeReport
+
+	SetQuota   Kind = 30 // *keelsonpb.SetQuotaRequest
+	CountQuota Kind = 31 // *QuotaCount
 )
 
 // authenticatedFlag is set in the kind of a command whose body starts with the caller's identity.
@@ -147,6 +152,9 @@ type ClusterLevel struct {
 	Level uint32
 }
 
+// QuotaCount counts the next keys of a prefix whose quota is new. It has no body.
+type QuotaCount struct{}
+
 // ErrUnknownKind means that a log entry holds a command that this release does not support: a newer one wrote it.
 var ErrUnknownKind = errors.New("unknown command kind: the log was written by a newer release of Keelson; start that release instead")
 
@@ -200,6 +208,10 @@ func kindOf(op Op) (Kind, error) {
 		return PurgeHistory, nil
 	case *PurgeReport:
 		return ReportPurge, nil
+	case *keelsonpb.SetQuotaRequest:
+		return SetQuota, nil
+	case *QuotaCount:
+		return CountQuota, nil
 	case *pb.AlarmRequest:
 		return RaiseAlarm, nil
 	case *Downgrade:

@@ -8,6 +8,8 @@ import (
 	"go.etcd.io/etcd/api/v3/authpb"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/protobuf/proto"
+
+	"github.com/keelson-db/keelson/internal/pb/keelsonpb"
 )
 
 // everyOp returns operations of every kind.
@@ -32,6 +34,7 @@ func everyOp() []Op {
 		&DigestMark{ID: 1 << 63},
 		&DigestReport{Mark: 1 << 63, Member: 7, CompactRevision: -1, Hash: 9, OtherHash: 1 << 50},
 		&Purge{Key: "k\x00", Prefix: true, CompactRevision: 1 << 40},
+		&keelsonpb.SetQuotaRequest{Prefix: []byte("k\x00"), MaxBytes: new(int64)}, &QuotaCount{},
 		&PurgeReport{Purge: 3, Member: 1 << 63, Applied: 300, Copies: []string{"a", "b"}},
 		&AuthEnable{Key: []byte("key")},
 		&pb.AuthDisableRequest{},

@@ -8,6 +8,8 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/protobuf/proto"
+
+	"github.com/keelson-db/keelson/internal/pb/keelsonpb"
 )
 
 // Encoded is a command of an entry whose body is not decoded yet. The member that proposed it still has the
@@ -142,6 +144,10 @@ func (e Encoded) Decode() (Op, error) {
 		return decodePurge(e.Body)
 	case ReportPurge:
 		return decodePurgeReport(e.Body)
+	case SetQuota:
+		return decodeMessage(e.Body, new(keelsonpb.SetQuotaRequest))
+	case CountQuota:
+		return new(QuotaCount), (&reader{b: e.Body}).end()
 	case SetLevel:
 		d := reader{b: e.Body}
 		return &ClusterLevel{Level: d.uint32()}, d.end()

@@ -114,6 +114,8 @@ func appendBody(b []byte, op Op) ([]byte, error) {
 		return op.append(b), nil
 	case *PurgeReport:
 		return op.append(b), nil
+	case *QuotaCount:
+		return b, nil
 	case *ClusterLevel:
 		return binary.AppendUvarint(b, uint64(op.Level)), nil
 	case proto.Message:

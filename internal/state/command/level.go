@@ -22,9 +22,14 @@ const Authors = 4
 // Purges is the level from which on the past versions of keys can be purged.
 const Purges = 5
 
+// Quotas is the level from which on prefixes and users can have quotas.
+const Quotas = 6
+
 // levelOf returns the level that introduced a kind of command.
 func levelOf(k Kind) uint32 {
 	switch {
+	case k.base() >= SetQuota:
+		return Quotas
 	case k.base() >= PurgeHistory:
 		return Purges
 	case k.base() >= UpdateMember:
