@@ -67,6 +67,8 @@ type Store struct {
 	leafCache  leafCache
 	oldIndexes oldIndexes
 
+	recentReads recentReads
+
 	// prevBytes is the memory of the ring's frames that include previous records, in bytes.
 	prevBytes atomic.Int64
 	// evictedFrame is stored in frameWithPrev of evicted events, so that their frames are no longer counted for the ring.

@@ -114,6 +114,8 @@ func (w *Writer) addEvent(e *Event, old *Item) {
 			if was.Pos.Rev == e.Pos.Rev {
 				e.prevKV = was.prevKV // the record before this revision
 			}
+		} else {
+			e.prevKV = w.s.recentReads.take(old.Pos())
 		}
 	}
 	var rec []byte
