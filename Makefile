@@ -146,6 +146,7 @@ proto: ## generate the code of the services in .proto files
 
 kubeschema: ## generate the names of Kubernetes' fields for the web console
 	cd test/tools/kubeschema && $(GO) run . ../../../internal/api/console/app/schema.js
+	cp internal/api/console/app/schema.js internal/base/kubeobject/schema.js
 
 release: ## build binaries, packages and the container image into dist (ARGS="-only linux-amd64" for one platform)
 	cd packaging/release && $(GO) run . $(ARGS)

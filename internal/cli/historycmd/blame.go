@@ -12,7 +12,9 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/keelson-db/keelson/internal/base/kubeobject"
 	"github.com/keelson-db/keelson/internal/cli/cmdline"
+	"github.com/keelson-db/keelson/internal/cli/valuediff"
 	"github.com/keelson-db/keelson/internal/pb/keelsonpb"
 )
 
@@ -113,6 +115,7 @@ func blameLines(ctx context.Context, x *cmdline.Connection, key string) (last *k
 			return nil, nil, err
 		}
 		for _, v := range out.Versions {
+			v.Kv.Value = valuediff.Readable(v.Kv.Value)
 			if last == nil {
 				last, b = v, newLineBlamer(v)
 			} else if !b.add(v) {
@@ -139,7 +142,7 @@ type lineBlamer struct {
 
 func newLineBlamer(v *keelsonpb.Version) *lineBlamer {
 	b := &lineBlamer{oldest: v, open: map[int]int{}}
-	if v.Deleted || !utf8.Valid(v.Kv.Value) {
+	if v.Deleted || !utf8.Valid(v.Kv.Value) || kubeobject.Is(v.Kv.Value) {
 		return b
 	}
 	at := 0

@@ -1,4 +1,4 @@
-// Package valuediff says for people how two values differ: JSON and YAML field by field, other text line by line, and binary
+// Package valuediff says for people how two values differ: JSON, YAML and Kubernetes objects by field, other text line by line, and binary
 // values by their length. No line has a character that a terminal interprets.
 //
 // Goroutines: none. Limits: maxLines and maxLineRunes for what is returned. Time and memory are linear in the size of the values:
@@ -13,6 +13,7 @@ import (
 
 	"github.com/aymanbagabas/go-udiff"
 
+	"github.com/keelson-db/keelson/internal/base/kubeobject"
 	"github.com/keelson-db/keelson/internal/cli/terminal"
 )
 
@@ -67,6 +68,7 @@ func (d *difference) addLines(sign, text string) {
 func (d *difference) values(before, after []byte) {
 	switch {
 	case before == nil && after == nil, before != nil && after != nil && bytes.Equal(before, after):
+	case d.objects(before, after):
 	case !isText(before) || !isText(after):
 		d.add(describe(before) + " → " + describe(after))
 	case before == nil:
@@ -117,7 +119,7 @@ func describe(value []byte) string {
 	switch {
 	case value == nil:
 		return "nothing"
-	case bytes.HasPrefix(value, []byte("k8s\x00")):
+	case kubeobject.Is(value):
 		return fmt.Sprintf("Kubernetes object of %d bytes", len(value))
 	case !isText(value):
 		return fmt.Sprintf("binary value of %d bytes", len(value))
