@@ -1,0 +1,191 @@
+package keyfile
+
+import (
+	"bytes"
+	"encoding/base64"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"strconv"
+	"strings"
+
+	"go.yaml.in/yaml/v3"
+
+	"github.com/keelson-db/keelson/internal/base/textfile"
+)
+
+// Parse reads a file. A value is the text that is written, whatever type YAML would give it.
+func Parse(data []byte) (*File, error) {
+	data = textfile.Decode(data)
+	f := &File{Keys: map[string]string{}}
+	var consul []exported
+	var etcdctl struct {
+		Header *struct{}
+		Kvs    []exported
+		More   bool
+	}
+	switch {
+	case json.Unmarshal(data, &consul) == nil:
+		return f, f.addExported(consul)
+	case json.Unmarshal(data, &etcdctl) == nil && etcdctl.Header != nil:
+		if etcdctl.More {
+			return nil, errors.New("etcdctl has printed only some of the keys: run it without --limit")
+		}
+		if len(etcdctl.Kvs) > 0 && !slices.ContainsFunc(etcdctl.Kvs, func(e exported) bool { return len(e.Value) > 0 }) {
+			return nil, errors.New("etcdctl has printed no values: run it without --keys-only")
+		}
+		return f, f.addExported(etcdctl.Kvs)
+	case json.Valid(data):
+		data = withYAMLEscapes(data)
+	}
+	var root yaml.Node
+	d := yaml.NewDecoder(bytes.NewReader(data))
+	if err := d.Decode(&root); errors.Is(err, io.EOF) {
+		return nil, errors.New("the file is empty")
+	} else if err != nil {
+		return nil, err
+	}
+	if err := d.Decode(new(yaml.Node)); !errors.Is(err, io.EOF) {
+		return nil, errors.New("the file has more than one document: import each from a file of its own")
+	}
+	return f, f.read(root.Content[0])
+}
+
+// withYAMLEscapes rewrites the strings of valid JSON, because the parser of YAML does not know surrogate pairs.
+func withYAMLEscapes(data []byte) (out []byte) {
+	for {
+		at := bytes.IndexByte(data, '"')
+		if at < 0 {
+			return append(out, data...)
+		}
+		var s string
+		d := json.NewDecoder(bytes.NewReader(data[at:]))
+		_ = d.Decode(&s) // the JSON is valid
+		out = strconv.AppendQuote(append(out, data[:at]...), s)
+		data = data[at+int(d.InputOffset()):]
+	}
+}
+
+// exported is a key of "consul kv export", or of "etcdctl get -w json", which has a Version and its key in Base64.
+type exported struct {
+	Key            string
+	Value          []byte
+	Version, Flags uint64
+}
+
+func (f *File) addExported(list []exported) (err error) {
+	for _, e := range list {
+		if e.Flags != 0 {
+			return fmt.Errorf("the key %q has flags, which Keelson does not store: set them to 0 in the file to import it without them", e.Key)
+		}
+		if e.Version != 0 {
+			if e.Key, err = decode(e.Key); err != nil {
+				return err
+			}
+		}
+		if err := f.add(e.Key, string(e.Value)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (f *File) add(key, value string) error {
+	if _, twice := f.Keys[key]; twice {
+		return fmt.Errorf("the key %q appears twice", key)
+	}
+	if key == "" {
+		return errors.New("a key is empty")
+	}
+	f.Keys[key] = value
+	return nil
+}
+
+func decode(s string) (string, error) {
+	data, err := base64.StdEncoding.DecodeString(s)
+	return string(data), err
+}
+
+// scalar returns the text of a node.
+func scalar(n *yaml.Node) (string, error) {
+	switch {
+	case n.Kind == yaml.MappingNode && len(n.Content) == 2 && n.Content[0].Value == "base64" && n.Content[1].Kind == yaml.ScalarNode:
+		return decode(n.Content[1].Value)
+	case n.Kind != yaml.ScalarNode, n.Style&yaml.TaggedStyle != 0 && n.Tag != "!!str":
+		return "", errors.New("expected text or {base64: ...}: put the value in quotes, or in a block after |")
+	}
+	return n.Value, nil
+}
+
+// each calls do for the members of a mapping.
+func each(n *yaml.Node, do func(name string, value *yaml.Node) error) error {
+	if n.Kind != yaml.MappingNode {
+		return fmt.Errorf("line %d: expected names with values, as \"keelson keys export\" writes them", n.Line)
+	}
+	for pair := range slices.Chunk(n.Content, 2) {
+		name, err := scalar(pair[0])
+		if err == nil {
+			err = do(name, pair[1])
+		}
+		if err != nil && !strings.HasPrefix(err.Error(), "line ") {
+			err = fmt.Errorf("line %d: %w", pair[0].Line, err)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (f *File) read(root *yaml.Node) error {
+	complete, seen := false, map[string]bool{}
+	err := each(root, func(name string, n *yaml.Node) (err error) {
+		if seen[name] {
+			return fmt.Errorf("%q appears twice", name)
+		}
+		seen[name], complete = true, false
+		switch name {
+		case "prefix":
+			f.Prefix = new(string)
+			*f.Prefix, err = scalar(n)
+		case "cluster":
+			f.Cluster, err = scalar(n)
+		case "revision":
+			err = n.Decode(&f.Revision)
+		case "complete":
+			err = n.Decode(&complete)
+		case "keys", "base64_keys":
+			err = f.readKeys(n, name == "base64_keys")
+		default:
+			err = fmt.Errorf("unknown field %q: keys belong below \"keys:\", indented", name)
+		}
+		return err
+	})
+	if err != nil || f.Prefix == nil {
+		return err
+	}
+	if !complete {
+		return errors.New("the file has a prefix but does not end with \"complete: true\", so it may have been cut off: export it again")
+	}
+	for _, key := range f.Sorted() {
+		if !strings.HasPrefix(key, *f.Prefix) {
+			return fmt.Errorf("the key %q does not begin with the file's prefix %q", key, *f.Prefix)
+		}
+	}
+	return nil
+}
+
+func (f *File) readKeys(n *yaml.Node, encoded bool) error {
+	return each(n, func(key string, n *yaml.Node) error {
+		value, err := scalar(n)
+		if err == nil && encoded {
+			key, err = decode(key)
+		}
+		if err != nil {
+			return err
+		}
+		return f.add(key, value)
+	})
+}
