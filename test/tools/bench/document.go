@@ -15,12 +15,15 @@ const (
 	markerEnd   = "<!-- bench:end -->"
 )
 
-// headlinePairs is the number of block pairs per group with -write. It keeps the run below five minutes.
+// headlinePairs is the number of block pairs per group with -write. It keeps the run below ten minutes.
 const headlinePairs = 2
 
 // headlineRows returns the IDs of the rows that -write measures.
 func headlineRows() []string {
-	return []string{"put1", "putstreams", "putconns", "getstreams", "getconns", "list", "cput64", "cgetleadstreams"}
+	return []string{
+		"kubesteady", "kubefull", "kubebytes", "bigload", "bigstart", "bighash", "bigsnapshot", "bigcompact", "bigbackup", "bigrestore",
+		"put1", "putstreams", "getstreams", "list",
+	}
 }
 
 // chooseHeadline selects the rows of the document, and checks that it has a place for them before anything is measured.
@@ -36,13 +39,13 @@ func (set *settings) chooseHeadline() error {
 	return err
 }
 
-// headline returns the table for the document: one line per row, and the facts of the run.
+// headline returns the generated sections of the document.
 func (r report) headline() string {
 	both := r.A + " / " + r.B
 	lines := [][]string{{"Members", "Workload", "Server CPU, " + both, "Throughput, " + both, "p99, " + both}}
 	for _, g := range groups() {
 		i := slices.IndexFunc(r.Results, func(res result) bool { return res.Group == g.name })
-		if i < 0 {
+		if i < 0 || g.sheet == sheetKubernetes || g.sheet == sheetBig {
 			continue
 		}
 		members := 1
@@ -64,7 +67,8 @@ func (r report) headline() string {
 			lines = append(lines, line)
 		}
 	}
-	return align(lines) + "\n" + r.runNotes()
+	return fmt.Sprintf("## Kubernetes' load\n\n%s\n## A large store\n\n%s\n## Small values\n\n%s\n%s%s",
+		r.kubeTable(), r.bigTable(), align(lines), r.runNotes(), r.sizing())
 }
 
 // readDocument returns the text of a document before and after its markers.

@@ -26,12 +26,12 @@ func TestWriteReplacesOnlyTheTable(t *testing.T) {
 	}
 	side := func(cpu, calls float64) block {
 		f := figures{serverCPU.name: cpu, rate.name: calls, p99.name: 900}
-		return block{"put1": f, "put64": f, "cput64": f}
+		return block{"put1": f, "put64": f, "kubefull": f}
 	}
 	pairs := []pair{{A: side(10, 3000), B: side(40, 1000)}}
 	rep := report{
 		A: "keelson", B: "etcd", AVer: "build 1", BVer: "etcd 3", Command: "the command", chosen: set.chooses,
-		Results: []result{{Group: "put", Pairs: pairs}, {Group: "cput", Pairs: pairs}},
+		Results: []result{{Group: "put", Pairs: pairs}, {Group: "kube", Pairs: pairs}},
 	}
 	if err := set.print(rep, io.Discard); err != nil {
 		t.Fatal(err)
@@ -44,13 +44,14 @@ func TestWriteReplacesOnlyTheTable(t *testing.T) {
 	const cells = " | 10.0 µs / 40.0 µs (4.00×) | 3,000/s / 1,000/s (3.00×) | 900 µs / 900 µs (1.00×) |"
 	for _, want := range []string{
 		"before " + markerBegin, markerEnd + " after", "build 1; etcd 3", "`the command`",
-		"| 1 | put, one client" + cells, "| 3 | put, 64 clients spread over the members" + cells,
+		"| 1 | put, one client" + cells, "64 in flight | server CPU | 10.0 µs | 40.0 µs | 4.00× |",
+		"0.200 busy cores", "etcd: 0.800.",
 	} {
 		if !strings.Contains(text, want) {
 			t.Errorf("no %q in\n%s", want, data)
 		}
 	}
-	if strings.Contains(text, "stale") || strings.Contains(text, "64 in flight") {
+	if strings.Contains(text, "stale") || strings.Contains(text, "put, 64 in flight") {
 		t.Errorf("the former table or another row is in\n%s", data)
 	}
 }

@@ -163,10 +163,14 @@ func (r *resource) take() *object {
 	return <-r.idle
 }
 
+func objectKey(prefix string, number int) string {
+	const scatter = 2654435761 // odd, so that different numbers give different names
+	return fmt.Sprintf("%sshop-%08x-%08x", prefix, uint32(number/replicas)*scatter, uint32(number)*scatter)
+}
+
 // write sends the transaction with which Kubernetes creates or updates an object.
 func (k *kubeLoad) write(ctx context.Context, client *kubernetes.Client, r *resource, o *object, value []byte, due time.Time) error {
-	const scatter = 2654435761 // odd, so that different numbers give different names
-	key := fmt.Sprintf("%sshop-%08x-%08x", r.prefix, uint32(o.number/replicas)*scatter, uint32(o.number)*scatter)
+	key := objectKey(r.prefix, o.number)
 	sent := sentValue{due, crc32.ChecksumIEEE(value)}
 	k.mu.Lock()
 	k.sent[keyVersion{key, o.version + 1}] = sent

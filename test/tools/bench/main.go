@@ -98,7 +98,7 @@ func bench(ctx context.Context, args []string, stdout, stderr io.Writer) error {
 	rep := report{
 		Command: commandLine(args), Date: time.Now(),
 		A: r.a.name, B: r.b.name, AVer: r.a.version, BVer: r.b.version,
-		keys: number(float64(r.startSpace().size)), chosen: r.chooses,
+		keys: number(float64(r.startSpace().size)), chosen: r.chooses, gigabytes: r.gigabytes,
 	}
 	if rep.Host, err = describeHost(dir); err != nil {
 		return err

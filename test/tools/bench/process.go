@@ -65,6 +65,12 @@ func residentMemory(pid int) (memory, error) {
 	return memory{Resident: resident << 10, Anon: anon << 10, File: file << 10}, nil
 }
 
+// peakMebibytes returns the peak of a process's resident memory.
+func peakMebibytes(pid int) (float64, error) {
+	peak, err := procNumber(fmt.Sprintf("/proc/%d/status", pid), "VmHWM:")
+	return mebibytes(peak << 10), err
+}
+
 // procNumber returns the number in the line with the given label of a /proc file.
 func procNumber(path, label string) (int64, error) {
 	data, err := os.ReadFile(path)

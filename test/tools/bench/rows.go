@@ -38,6 +38,8 @@ const (
 	sheetCluster sheet = "cluster"
 	// sheetKubernetes has the rows about Kubernetes' load.
 	sheetKubernetes sheet = "kubernetes"
+	// sheetBig has the rows about one member with a large store.
+	sheetBig sheet = "big"
 	// sheetDatastore has the rows about servers above a SQL database, which are compared with kine only.
 	sheetDatastore sheet = "datastore"
 )
@@ -98,7 +100,7 @@ type group struct {
 // groups lists all groups in the order of the table.
 func groups() []group {
 	return []group{
-		kubeGroup("kube", "pod", "5 KB"), kubeGroup("largepod", "largepod", "22 KB"),
+		kubeGroup("kube", "pod", "5 KB"), kubeGroup("largepod", "largepod", "22 KB"), bigGroup(),
 		putGroup(), putRateGroup(), readGroup(), h2loadGroup(), createGroup(), watchGroup(), startGroup(), smallGroup(),
 		importGroup(),
 		authGroup(), loginGroup(), storeGroup(), compactGroup(), sharedGroup(),
@@ -115,6 +117,8 @@ type options struct {
 	// pods and duration are the size of the store and the length of a load in the rows about Kubernetes.
 	pods     int
 	duration time.Duration
+	// gigabytes is the size of the large store of pods.
+	gigabytes float64
 	// datastore chooses the rows about servers above a SQL database instead of all others.
 	datastore bool
 }

@@ -17,21 +17,26 @@ var (
 	peakResident = metric{name: "peak memory of a member", unit: "MiB"}
 	deliveryP50  = metric{name: "watch delivery p50", unit: "µs"}
 	deliveryP99  = metric{name: "watch delivery p99", unit: "µs"}
-	peerBytes    = metric{name: "sent to each follower", unit: "B"}
+	peerBytes    = metric{name: "peer traffic per follower", unit: "B"}
 	logBytes     = metric{name: "written to each log", unit: "B"}
 )
 
 func (o *options) addKubeFlags(flags *flag.FlagSet) {
 	flags.IntVar(&o.pods, "pods", 0, "`number` of pods in Kubernetes' load, ten per node (default 20000, with -quick 2000)")
+	flags.Float64Var(&o.gigabytes, "gigabytes", 0, "`size` of the pods in the rows big* (default 0.9, with -quick 0.1)")
 	flags.DurationVar(&o.duration, "duration", 0, "`length` of each of Kubernetes' loads (default 10s, with -quick 4s)")
 }
 
 // completeKubeFlags fills in the defaults and checks the values.
 func (o *options) completeKubeFlags() error {
 	if o.quick {
+		o.gigabytes = cmp.Or(o.gigabytes, 0.1)
 		o.pods, o.duration = cmp.Or(o.pods, 2000), cmp.Or(o.duration, 4*time.Second)
 	}
 	o.pods, o.duration = cmp.Or(o.pods, 20_000), cmp.Or(o.duration, 10*time.Second)
+	if o.gigabytes = cmp.Or(o.gigabytes, 0.9); o.gigabytes < 0.001 {
+		return errors.New("-gigabytes must be at least 0.001")
+	}
 	if o.pods < 1000 || o.duration < compactPeriod {
 		return errors.New("-pods must be at least 1000 and -duration at least 2s, or the load is not Kubernetes'")
 	}
@@ -104,11 +109,11 @@ func (r *run) measureKube(ctx context.Context, fail context.CancelCauseFunc, c *
 		f := m.figures()
 		f[deliveryP50.name], f[deliveryP99.name] = micros(k.delivery.percentile(0.5)), micros(k.delivery.percentile(0.99))
 		for _, s := range c.members {
-			peak, err := procNumber(fmt.Sprintf("/proc/%d/status", s.pid()), "VmHWM:")
+			peak, err := peakMebibytes(s.pid())
 			if err != nil {
 				return nil, err
 			}
-			f[peakResident.name] = max(f[peakResident.name], mebibytes(peak<<10))
+			f[peakResident.name] = max(f[peakResident.name], peak)
 		}
 		found[id] = f
 	}
@@ -186,5 +191,6 @@ func (c *cluster) sumMetrics(ctx context.Context, names []string) ([]float64, er
 func kubeNotes(line func(format string, args ...any)) {
 	line("Writes are guarded transactions: 50 %% node leases, 30 %% pods, 20 %% new events. %d API servers watch each "+
 		"resource with previous values, and every event is checked. History is compacted every %v.", apiServers, compactPeriod)
+	line("Peer traffic includes the writes that followers forward to the leader.")
 	line("Latencies count from the scheduled time of a write. Peak memory is that since the start, with the creation of all objects.")
 }

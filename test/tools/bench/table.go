@@ -20,8 +20,9 @@ type report struct {
 	BVer    string    `json:"b_version"`
 	Results []result  `json:"results"`
 
-	keys   string // number of keys of the rows with large stores
-	chosen func(id string) bool
+	keys      string // number of keys of the rows with large stores
+	chosen    func(id string) bool
+	gigabytes float64 // of the large store of pods
 }
 
 // tables returns all sheets that have results.
@@ -31,6 +32,9 @@ func (r report) tables() string {
 		if table := r.table(on); table != "" {
 			tables = append(tables, table)
 		}
+	}
+	if table := r.bigTable(); table != "" {
+		tables = append(tables, table)
 	}
 	return strings.Join(tables, "\n")
 }

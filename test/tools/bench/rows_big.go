@@ -1,0 +1,275 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"os/exec"
+	"sync/atomic"
+	"time"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+)
+
+// bigPrefix is the prefix of the pods in the large store, and bigEnd the end of their range.
+const (
+	bigPrefix = "/registry/pods/"
+	bigEnd    = "/registry/pods0"
+)
+
+// bigQuota is the quota of the large store in bytes, which no size of it reaches.
+const bigQuota = "--quota-backend-bytes=274877906944"
+
+var (
+	bigTime    = metric{name: "duration", unit: "s"}
+	bigCPU     = metric{name: "CPU", unit: "s"}
+	bigWritten = metric{name: "written", unit: "MB"}
+	bigMetrics = []metric{bigTime, streamRate, bigCPU, bigWritten, peakResident}
+)
+
+// bigStore is one member of the first product with -gigabytes of pods.
+type bigStore struct {
+	*server
+	run  *run
+	pods int
+	// bytes is the size of the values that a step handles.
+	bytes float64
+}
+
+// bigStep is a row about the large store. Only do is measured.
+type bigStep struct {
+	id, title   string
+	prepare, do func(*bigStore, context.Context) error
+}
+
+func bigSteps() []bigStep {
+	return []bigStep{
+		{id: "bigload", title: "load", do: func(b *bigStore, _ context.Context) error { return b.put(b.server, b.pods, 1) }},
+		{id: "bigstart", title: "start after kill -9", do: func(b *bigStore, ctx context.Context) error { return b.restart(ctx, b.dir) }},
+		{id: "bighash", title: "consistency check (HashKV)", do: func(b *bigStore, _ context.Context) error {
+			return b.patiently(methodHashKV, nil)
+		}},
+		{id: "bigsnapshot", title: "stream of `snapshot save`", do: func(b *bigStore, _ context.Context) error {
+			_, err := b.snapshot()
+			return err
+		}},
+		{id: "bigcompact", title: "compaction of a fifth", prepare: (*bigStore).supersede, do: (*bigStore).compact},
+		{id: "bigbackup", title: "start and first backup", do: (*bigStore).backUp},
+		{id: "bigrestore", title: "restore from the backup, and start", prepare: (*bigStore).backUp, do: (*bigStore).restore},
+		{id: "bigimport", title: "start on etcd's directory", prepare: (*bigStore).fillEtcd, do: func(b *bigStore, ctx context.Context) error {
+			return b.restart(ctx, b.dir+"-etcd")
+		}},
+	}
+}
+
+func bigGroup() group {
+	g := group{name: "big", sheet: sheetBig, measure: measureBig, maxPairs: 1}
+	for _, step := range bigSteps() {
+		g.rows = append(g.rows, row{id: step.id, title: step.title, metrics: bigMetrics})
+	}
+	return g
+}
+
+func measureBig(ctx context.Context, r *run, p product) (block, error) {
+	found := block{}
+	if p.slot != slotA { // most steps have no counterpart in etcd
+		return found, nil
+	}
+	dir, err := os.MkdirTemp(r.dir, "big-")
+	if err != nil {
+		return nil, err
+	}
+	defer func() { _ = os.RemoveAll(dir) }()
+	b := &bigStore{run: r, pods: int(r.gigabytes * 1e9 / podBytes())}
+	if b.server, _, err = startReady(ctx, p, dir+"/member", bigQuota); err != nil {
+		return nil, err
+	}
+	defer func() { b.kill() }()
+	for i, step := range bigSteps() {
+		if i > 0 && !r.chooses(step.id) {
+			continue
+		}
+		r.logf("big: %s", step.title)
+		if found[step.id], err = b.measure(ctx, step); err != nil {
+			return nil, fmt.Errorf("%s: %w", step.id, err)
+		}
+	}
+	return found, nil
+}
+
+// podBytes returns the size of a running pod.
+func podBytes() float64 { return float64(len(loadTemplates("pod")[2].body)) }
+
+// measure runs a step. Its costs are those of the server that runs at its end, with its background work.
+func (b *bigStore) measure(ctx context.Context, step bigStep) (figures, error) {
+	b.bytes = float64(b.pods) * podBytes()
+	if step.prepare != nil {
+		if err := step.prepare(b, ctx); err != nil {
+			return nil, err
+		}
+	}
+	const resetPeak = "5"
+	if err := os.WriteFile(fmt.Sprintf("/proc/%d/clear_refs", b.pid()), []byte(resetPeak), 0); err != nil {
+		return nil, err
+	}
+	m, err := startMeter(b.server)
+	if err != nil {
+		return nil, err
+	}
+	if err := step.do(b, ctx); err != nil {
+		return nil, err
+	}
+	took := time.Since(m.began).Seconds()
+	if m.servers[0] != b.server {
+		m.servers[0], m.serverCPU, m.written = b.server, 0, 0
+	}
+	if err := settle(b.server); err != nil {
+		return nil, err
+	}
+	used, err := m.read()
+	if err != nil {
+		return nil, err
+	}
+	peak, err := peakMebibytes(b.pid())
+	if err != nil {
+		return nil, err
+	}
+	f := figures{bigTime.name: took, streamRate.name: b.bytes / 1e6 / took}
+	if step.id != "bigrestore" { // its work is done by another process
+		f[bigCPU.name], f[bigWritten.name], f[peakResident.name] = used.serverCPU.Seconds(), float64(used.written)/1e6, peak
+	}
+	reply, err := b.rangeOnce(appendRange(nil, []byte(bigPrefix), []byte(bigEnd), 1, 0))
+	if err == nil && reply.GetCount() != int64(b.pods) {
+		err = fmt.Errorf("the store has %d of %d pods", reply.GetCount(), b.pods)
+	}
+	return f, err
+}
+
+// put writes a version of the first count pods.
+func (*bigStore) put(s *server, count int, version int64) error {
+	templates := loadTemplates("pod")
+	var taken atomic.Int64
+	conns, err := s.connect(fillConns)
+	if err != nil {
+		return err
+	}
+	defer closeAll(conns)
+	_, err = runAll(conns, func() load {
+		var value []byte
+		return load{path: methodPut, inFlight: kubeInFlight, next: func(dst []byte) ([]byte, bool) {
+			n := int(taken.Add(1)) - 1
+			value = render(value[:0], templates, n, version)
+			dst, start := beginMessage(dst)
+			dst = appendBytesField(appendBytesField(dst, 1, []byte(objectKey(bigPrefix, n))), 2, value)
+			return endMessage(dst, start), n < count
+		}}
+	})
+	return err
+}
+
+// patiently makes a call whose duration grows with the store.
+func (b *bigStore) patiently(path string, body []byte) error {
+	c, err := b.dial()
+	if err != nil {
+		return err
+	}
+	defer c.close()
+	c.setDeadline(time.Time{})
+	message, start := beginMessage(nil)
+	_, err = c.call(path, endMessage(append(message, body...), start))
+	return err
+}
+
+func (b *bigStore) supersede(context.Context) error {
+	b.bytes /= 5
+	if err := b.put(b.server, b.pods/5, 2); err != nil {
+		return err
+	}
+	return settle(b.server)
+}
+
+func (b *bigStore) compact(context.Context) error {
+	revision, err := b.revision()
+	if err != nil {
+		return err
+	}
+	return b.ask(methodCompact, &pb.CompactionRequest{Revision: revision, Physical: true}, &pb.CompactionResponse{})
+}
+
+// restart kills the server and starts it on a directory.
+func (b *bigStore) restart(ctx context.Context, dir string, flags ...string) error {
+	b.kill()
+	at := b.config
+	at.dir, at.flags = dir, append(flags, bigQuota)
+	s, err := launch(ctx, b.product, at)
+	if err != nil {
+		return err
+	}
+	b.server = s
+	_, err = s.awaitRead()
+	return err
+}
+
+func (b *bigStore) backupURL() string { return "file://" + b.dir + "-backup" }
+
+func (b *bigStore) backUp(ctx context.Context) error {
+	if err := b.restart(ctx, b.dir, "--backup", b.backupURL()); err != nil {
+		return err
+	}
+	return b.command(ctx, "backup", "now", "--endpoints", b.address, "--command-timeout", "1h")
+}
+
+func (b *bigStore) restore(ctx context.Context) error {
+	b.kill()
+	if err := os.RemoveAll(b.dir); err != nil {
+		return err
+	}
+	if err := b.command(ctx, "restore", "--from", b.backupURL(), "--data-dir", b.dir, "--name", b.config.name,
+		"--initial-cluster", b.config.initialCluster, "--initial-advertise-peer-urls", "http://"+b.config.peer); err != nil {
+		return err
+	}
+	return b.restart(ctx, b.dir)
+}
+
+// fillEtcd gives the second product the same pods, in a directory beside the server's.
+func (b *bigStore) fillEtcd(ctx context.Context) error {
+	s, _, err := startReady(ctx, b.run.b, b.dir+"-etcd", bigQuota)
+	if err != nil {
+		return err
+	}
+	defer s.kill()
+	b.config.client, b.config.peer, b.config.initialCluster = s.config.client, s.config.peer, s.config.initialCluster
+	return b.put(s, b.pods, 1)
+}
+
+func (b *bigStore) command(ctx context.Context, args ...string) error {
+	if out, err := exec.CommandContext(ctx, b.product.binary, args...).CombinedOutput(); err != nil {
+		return fmt.Errorf("%s: %w: %s", args[0], err, out)
+	}
+	return nil
+}
+
+// bigTable returns the figures of the large store. It is empty without them.
+func (r report) bigTable() string {
+	pairs := r.pairsOf("big")
+	if len(pairs) == 0 {
+		return ""
+	}
+	lines := [][]string{{fmt.Sprintf("One member of %s, %g GB of pods", r.A, r.gigabytes), "Duration", "Speed", "CPU", "Written", "Peak memory"}}
+	for _, step := range bigSteps() {
+		f, found := pairs[0].A[step.id]
+		if !found {
+			continue
+		}
+		line := []string{step.title}
+		for _, m := range bigMetrics {
+			cell := "not measured"
+			if value, found := f[m.name]; found {
+				cell = quantity(value, m.unit)
+			}
+			line = append(line, cell)
+		}
+		lines = append(lines, line)
+	}
+	return align(lines)
+}
