@@ -66,6 +66,9 @@ func (k *controlPlane) open(method, path string, body any) (io.ReadCloser, error
 	}
 	req.Header.Set("Authorization", "Bearer "+token)
 	req.Header.Set("Content-Type", "application/json")
+	if method == http.MethodPatch {
+		req.Header.Set("Content-Type", "application/strategic-merge-patch+json")
+	}
 	resp, err := k.client.Do(req)
 	if err != nil {
 		return nil, err
