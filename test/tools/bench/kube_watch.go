@@ -93,6 +93,8 @@ func (k *kubeLoad) checkEvent(w *kubeWatch, kv, previous *mvccpb.KeyValue) error
 		return fmt.Errorf("watch of %s: revision %d came after %d", key, kv.ModRevision, w.revision)
 	case !found || sum != sent.sum:
 		return fmt.Errorf("watch of %s: the value at revision %d was not written", key, kv.ModRevision)
+	case previous == nil && kv.Version > 1:
+		return fmt.Errorf("watch of %s: no previous value at revision %d", key, kv.ModRevision)
 	case previous.GetVersion() != kv.Version-1 || previousSum != k.sent[keyVersion{key, kv.Version - 1}].sum:
 		return fmt.Errorf("watch of %s: wrong previous value at revision %d", key, kv.ModRevision)
 	}
@@ -115,16 +117,26 @@ func (k *kubeLoad) checkDelivered() error {
 // compactor returns one round of Kubernetes' compaction: it announces the revision of the previous round, and compacts it.
 func (k *kubeLoad) compactor(ctx context.Context) func() error {
 	const key = "compact_rev_key"
-	var version int64
+	var version, compacted int64
 	revision := k.revision.Load()
 	return func() error {
+		// Five minutes are longer than any watch lags; compactPeriod is not, and compaction removes previous values.
+		k.mu.Lock()
+		for _, w := range k.watches {
+			revision = min(revision, w.revision)
+		}
+		k.mu.Unlock()
+		if revision <= compacted {
+			revision = k.revision.Load()
+			return nil
+		}
 		reply, err := k.clients[0].Txn(ctx).If(clientv3.Compare(clientv3.Version(key), "=", version)).
 			Then(clientv3.OpPut(key, fmt.Sprint(revision))).Else(clientv3.OpGet(key)).Commit()
 		if err != nil {
 			return fmt.Errorf("announce a compaction: %w", err)
 		}
 		_, err = k.clients[0].Compact(ctx, revision)
-		version, revision = version+1, reply.Header.Revision
+		version, compacted, revision = version+1, revision, reply.Header.Revision
 		return err
 	}
 }
