@@ -18,7 +18,7 @@ EVERYDAY = -vet=off -timeout $(HUNG) -run '$(RUN)' ./...
 HISTORIES ?= 100
 
 .DEFAULT_GOAL := help
-.PHONY: help build run test check unit integration clients short race sim mutants compat cluster imports nightly bench fuzz lint proto kubeschema dump clean monitoring console helm kubernetes packages release faults h2spec interop backup backupsim
+.PHONY: help build run test check unit integration clients short race sim mutants compat cluster imports nightly bench pgo fuzz lint proto kubeschema dump clean monitoring console helm kubernetes packages release faults h2spec interop backup backupsim
 
 ##@ Every day
 help: ## print this menu
@@ -129,6 +129,11 @@ nightly: ## everything that is too long for every day: lint, race, mutants, comp
 
 bench: ## measure keelson beside a real etcd (ARGS=-quick for a first look)
 	cd test && $(GO) run ./tools/bench $(ARGS)
+
+pgo: ## renew the compiler's profile from Kubernetes' load and from small reads and writes
+	set -e; dir=$$(mktemp -d); cd test; \
+	$(GO) run ./tools/bench -b keelson -rows kubesteady,kubefull,putstreams,getstreams -blocks 1 -profile $$dir; \
+	$(GO) tool pprof -proto $$dir/*.pprof > $$dir/merged; mv $$dir/merged ../packaging/release/server.pgo; rm -r $$dir
 
 fuzz: ## every fuzz target for FUZZTIME (5s)
 	@set -e; for dir in $$(grep -rl --include='*_test.go' '^func Fuzz' internal | xargs -n1 dirname | sort -u); do \
