@@ -39,7 +39,7 @@ func TestErrorsSayWhatToDo(t *testing.T) {
 		{"status --command-timeout 200ms --endpoints " + silent.Addr().String(), cmdline.ExitConnection, "--command-timeout"},
 		{"status a", cmdline.ExitArguments, "keelson status --help"},
 		{"history", cmdline.ExitArguments, "the command is: keelson history KEY [flags]\n"},
-		{"status -w yaml", cmdline.ExitArguments, "simple or json"},
+		{"status -w xml", cmdline.ExitArguments, "simple, json or yaml"},
 		{"status --command-timeout 0s", cmdline.ExitArguments, "--command-timeout"},
 		{"nonsense --cluster", cmdline.ExitArguments, `there is no command "keelson nonsense"`},
 		{"gte a", cmdline.ExitArguments, `there is no command "keelson gte"; did you mean get?`},

@@ -3,8 +3,7 @@
 //
 //   - server and join, but only their help and shell completion: cmd/keelson runs the server.
 //   - demo starts a cluster of its own and removes it again.
-//   - put, get, del, watch and etcdctl's other commands run etcdctl. This package only checks first that a server
-//     can be reached.
+//   - put, get, del, watch and etcdctl's other commands are adapted by package clientcmd.
 //   - etcd and etcdutl have the commands of etcd's programs of these names.
 //
 // # Goroutines

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/keelson-db/keelson/internal/cli/clientcmd"
 	"github.com/keelson-db/keelson/internal/testing/clitest"
 )
 
@@ -18,19 +19,9 @@ func TestEtcdctlGetsKeelsonsVariables(t *testing.T) {
 	} {
 		t.Setenv("KEELSON_ENDPOINTS", c.ours)
 		t.Setenv("ETCDCTL_ENDPOINTS", c.theirs)
-		err := prepareEtcdctl(strings.Fields("a " + c.flags))
+		err := clientcmd.PrepareEtcdctl(strings.Fields("a " + c.flags))
 		if got := os.Getenv("ETCDCTL_ENDPOINTS"); err != nil || got != c.want {
 			t.Errorf("%+v: %q, %v", c, got, err)
-		}
-	}
-}
-
-// TestEtcdctlExplainsItsOwnFlags checks that the connection check is skipped if etcdctl finds the servers in
-// another way or reports an error in its flags. No server runs.
-func TestEtcdctlExplainsItsOwnFlags(t *testing.T) {
-	for _, flags := range []string{"--help", "-d example.com", "--insecure-transport=false", "--endpoints"} {
-		if err := prepareEtcdctl(strings.Fields("a --endpoints 127.0.0.1:1 " + flags)); err != nil {
-			t.Errorf("%s: %v", flags, err)
 		}
 	}
 }

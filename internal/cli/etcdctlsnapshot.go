@@ -30,7 +30,7 @@ func isSnapshotFileCommand(args []string) bool {
 // withoutClientFlags removes the flags that etcdctl accepts with every command, and that mean nothing for a file.
 func withoutClientFlags(args []string) (rest []string) {
 	switches := strings.Fields("--debug --hex --insecure-transport --insecure-discovery --insecure-skip-tls-verify")
-	withValue := strings.Fields("--endpoints --cacert --cert --key --user --password --dial-timeout --command-timeout " +
+	withValue := strings.Fields("--context --endpoints --cacert --cert --key --user --password --dial-timeout --command-timeout " +
 		"--keepalive-time --keepalive-timeout --discovery-srv --discovery-srv-name")
 	for i := 0; i < len(args); i++ {
 		switch name, _, hasValue := strings.Cut(args[i], "="); {

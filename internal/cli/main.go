@@ -9,6 +9,7 @@ import (
 
 	"github.com/keelson-db/keelson/internal/base/version"
 	"github.com/keelson-db/keelson/internal/cli/backupcmd"
+	"github.com/keelson-db/keelson/internal/cli/clientcmd"
 	"github.com/keelson-db/keelson/internal/cli/clustercmd"
 	"github.com/keelson-db/keelson/internal/cli/cmdline"
 	"github.com/keelson-db/keelson/internal/cli/datadircmd"
@@ -19,6 +20,7 @@ import (
 // Main runs the command that args name and returns its exit code. args does not include the program's name.
 // SIGINT and SIGTERM cancel the command.
 func Main(args []string, stdin io.Reader, stdout, stderr io.Writer) int {
+	args, _ = clientcmd.Leading(args)
 	return cmdline.Execute(newRoot(), args, stdin, stdout, stderr)
 }
 
@@ -40,7 +42,7 @@ func newRoot() *cobra.Command {
 		Short: "Keelson is a key-value store that speaks etcd's v3 API",
 		Long: "Keelson is a key-value store that speaks etcd's v3 API. Without a command it starts a server:\n" +
 			"\"keelson --data-dir DIR\" is the same as \"keelson server --data-dir DIR\".\n" +
-			"Commands of etcdctl that are not listed work too, for example \"keelson endpoint status --cluster\".",
+			"lease, lock, elect, user, role and etcdctl's other commands work too: see \"keelson lock --help\".",
 		SilenceErrors: true,
 		SilenceUsage:  true,
 

@@ -4,6 +4,7 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"encoding/pem"
+	"errors"
 	"net"
 	"net/http"
 	"net/http/httptest"
@@ -12,6 +13,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/spf13/cobra"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials"
 
@@ -65,7 +67,9 @@ func TestWrongEndpointFailsImmediately(t *testing.T) {
 	}
 	// One usable endpoint is enough, and unusable ones do not delay it.
 	for _, flags := range []string{"--endpoints https://127.0.0.1:" + open + " --cacert " + authority, "--endpoints 127.0.0.1:1," + plain} {
-		if err := prepareEtcdctl(strings.Fields("a --prefix " + flags)); err != nil {
+		x, c := new(cmdline.Connection), new(cobra.Command)
+		x.Flags(c)
+		if err := errors.Join(c.ParseFlags(strings.Fields(flags)), x.CheckReachable()); err != nil {
 			t.Errorf("%s: %v", flags, err)
 		}
 	}

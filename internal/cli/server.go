@@ -7,6 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/keelson-db/keelson/internal/cli/clientcmd"
 	"github.com/keelson-db/keelson/internal/cli/clustercmd"
 	"github.com/keelson-db/keelson/internal/cli/cmdline"
 	"github.com/keelson-db/keelson/internal/config"
@@ -30,6 +31,9 @@ func ServerArgs(args []string) (flags []string, joins, ok bool) {
 		flags, ok = joinFlags(args[1:])
 		return flags, true, ok
 	case slices.Contains([]string{"-h", "-help", "--help"}, args[0]):
+		return nil, false, false
+	}
+	if _, name := clientcmd.Leading(args); name != "" && !slices.Contains([]string{serverName, joinName, etcdName}, name) {
 		return nil, false, false
 	}
 	return args, false, strings.HasPrefix(args[0], "-")

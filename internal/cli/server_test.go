@@ -30,6 +30,8 @@ func TestServerArgs(t *testing.T) {
 		{"-h", "-", false},
 		{"help", "-", false},
 		{"put a", "-", false},
+		{"--endpoints a:1 -o json --insecure-skip-tls-verify get k", "-", false},
+		{"--max-request-bytes 5 --name get", "--max-request-bytes 5 --name get", false},
 		{"__complete pu", "-", false},
 		{"nonsense", "-", false},
 	} {

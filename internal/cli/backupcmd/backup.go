@@ -54,16 +54,16 @@ func (b *backupTarget) given(c *cobra.Command) bool {
 // fixed reports whether the flags name the same moment whenever the command runs. --before alone names another one after each
 // change, and a restore of keys changes them too; --at 10m moves with the clock.
 func (b *backupTarget) fixed() bool {
-	return b.revision != 0 || b.at == "" && b.before == "" || b.at != "" && !units.IsRelative(b.at)
+	return b.revision != 0 || b.before == "" || b.at != "" && !units.IsRelative(b.at)
 }
 
 // again says how to repeat a restore of keys.
 func (b *backupTarget) again() string {
+	if b.before == "" && b.at != "" && units.IsRelative(b.at) {
+		return fmt.Sprintf("run the command again with --at %s", cmdline.FormatTime(b.target.Time))
+	}
 	if b.fixed() {
 		return "run the command again"
-	}
-	if b.before == "" {
-		return fmt.Sprintf("run the command again with --at %s", cmdline.FormatTime(b.target.Time))
 	}
 	return fmt.Sprintf("run the command again with --revision %d instead of --before", b.target.Revision)
 }

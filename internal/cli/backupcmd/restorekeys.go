@@ -47,7 +47,7 @@ func (r *keyRestorer) checkFlags(c *cobra.Command) error {
 		return err
 	}
 	if r.Yes && !r.Preview && !r.SkipChanged && !r.from.fixed() {
-		return cmdline.UsageErrorf("--yes with --before also needs --at or --revision, the moment up to which the change is searched: a restore deletes and writes " +
+		return cmdline.UsageErrorf("--yes with --before also needs --at or --revision, a fixed moment up to which the change is searched: a restore deletes and writes " +
 			"keys itself, so the same command would find that the next time and take the restore back")
 	}
 	return nil

@@ -92,7 +92,7 @@ func topOf(ctx context.Context, x *cmdline.Connection, endpoint string) (*keelso
 func connectionFlags(f *pflag.FlagSet) string {
 	var text strings.Builder
 	for _, name := range cmdline.EnvironmentFlags() {
-		if !f.Changed(name) {
+		if !f.Changed(name) || name == "password" || strings.HasSuffix(name, "-timeout") {
 			continue
 		}
 		value := strings.Trim(f.Lookup(name).Value.String(), "[]")

@@ -1,6 +1,7 @@
 package cmdline
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -47,6 +48,8 @@ type Connection struct {
 
 	Client *clientv3.Client
 	Out    *Printer
+
+	connectTimeout time.Duration // 0 means Timeout
 }
 
 // ClientCommand completes c as a command that needs a server: it adds the client flags, connects, runs act and
@@ -79,6 +82,8 @@ func (x *Connection) Flags(c *cobra.Command) {
 	f.StringSliceVar(&x.Endpoints, "endpoints", nil, "client addresses of the servers, separated by commas (default "+defaultEndpoint+
 		"; environment: KEELSON_ENDPOINTS or ETCDCTL_ENDPOINTS)")
 	DurationVar(f, &x.Timeout, "command-timeout", DefaultTimeout, "time limit of one request; raise it for slow networks or busy servers")
+	DurationVar(f, &x.connectTimeout, "dial-timeout", 0, "time limit for connecting and logging in")
+	f.String("context", "", "saved connection to use instead of the current one; see \"keelson context\" (environment: KEELSON_CONTEXT)")
 	FormatFlag(c, &x.Format)
 	x.Secure.Flags(c)
 }
@@ -97,13 +102,16 @@ func (x *Connection) ParseFlags(c *cobra.Command) (err error) {
 	if x.Out, err = PrinterFor(c, x.Format); err != nil {
 		return err
 	}
+	if err := x.ApplyDefaults(c); err != nil {
+		return err
+	}
 	if x.Timeout <= 0 {
 		return UsageErrorf("--command-timeout must be positive, for example 5s")
 	}
-	return x.ApplyDefaults(c)
+	return nil
 }
 
-// ApplyDefaults applies environment variables and the default endpoint.
+// ApplyDefaults applies environment variables, the context and the default endpoint.
 func (x *Connection) ApplyDefaults(c *cobra.Command) error {
 	if err := ApplyEnvironment(c, os.Getenv); err != nil {
 		return err
@@ -160,7 +168,7 @@ func (x *Connection) Config(endpoints []string) (c clientv3.Config, err error) {
 	return clientv3.Config{
 		DialOptions:        options,
 		Endpoints:          endpoints,
-		DialTimeout:        x.Timeout,
+		DialTimeout:        cmp.Or(x.connectTimeout, x.Timeout),
 		TLS:                security,
 		Username:           name,
 		Password:           password,

@@ -14,8 +14,10 @@ import (
 
 // Printer prints the results of a command: text for people, or one JSON object per result and line.
 type Printer struct {
-	w    io.Writer
-	json bool
+	w         io.Writer
+	json      bool // also for YAML, which has the same fields
+	yaml      bool
+	documents int // of YAML that were printed
 }
 
 // TextPrinter returns a printer for people.
@@ -23,11 +25,11 @@ func TextPrinter(w io.Writer) *Printer { return &Printer{w: w} }
 
 // PrinterFor returns the printer for an output format.
 func PrinterFor(c *cobra.Command, format string) (*Printer, error) {
-	if format != "simple" && format != "json" {
-		return nil, UsageErrorf("unknown output format %q: use simple or json", format)
+	if format != "simple" && format != "json" && format != "yaml" {
+		return nil, UsageErrorf("unknown output format %q: use simple, json or yaml", format)
 	}
 	w := terminal.Escaping(c.OutOrStdout()) // keys, values and names come from other users
-	return &Printer{w: w, json: format == "json"}, nil
+	return &Printer{w: w, json: format != "simple", yaml: format == "yaml"}, nil
 }
 
 // IsJSON reports whether the output is for programs. Otherwise a command prints text, and may show its progress.
@@ -46,8 +48,15 @@ func (p *Printer) Control(sequences string) error {
 	return TextPrinter(terminal.Raw(p.w)).Text(sequences)
 }
 
-// JSON prints an object in one line.
+// JSON prints an object in one line, or as a YAML document if that is the format.
 func (p *Printer) JSON(v any) error {
+	if p.yaml {
+		value, err := json.Marshal(v)
+		if err != nil {
+			return fmt.Errorf("print: %w", err)
+		}
+		return p.printYAML(value)
+	}
 	enc := json.NewEncoder(p.w)
 	enc.SetEscapeHTML(false)
 	if err := enc.Encode(v); err != nil {
@@ -67,8 +76,8 @@ func (p *Printer) Result(text string, facts any) error {
 // FormatFlag adds --output and its alias --write-out, which is etcdctl's name for it.
 func FormatFlag(c *cobra.Command, format *string) {
 	for name, short := range map[string]string{"output": "o", "write-out": "w"} {
-		c.Flags().StringVarP(format, name, short, "simple", "output format: simple or json")
-		CompleteFlag(c, name, "simple", "json")
+		c.Flags().StringVarP(format, name, short, "simple", "output format: simple, json or yaml")
+		CompleteFlag(c, name, "simple", "json", "yaml")
 	}
 	c.Flags().Lookup("write-out").Usage = "alias of --output, for users of etcdctl"
 }

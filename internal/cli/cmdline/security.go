@@ -9,23 +9,27 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/keelson-db/keelson/internal/base/textfile"
+	"github.com/keelson-db/keelson/internal/cli/terminal"
 )
 
 // SecurityFlags holds the TLS and authentication flags of the client commands.
 type SecurityFlags struct {
 	caFile, certFile, keyFile string
 	insecureSkipVerify        bool
-	user                      string
+	user, password            string
+	command                   *cobra.Command // at whose terminal the password is asked for
 }
 
 // Flags adds the flags.
 func (s *SecurityFlags) Flags(c *cobra.Command) {
+	s.command = c
 	f := c.Flags()
 	f.StringVar(&s.caFile, "cacert", "", "PEM file with the CA certificates that verify the servers (default those of the system)")
 	f.StringVar(&s.certFile, "cert", "", "PEM file with the client certificate; needs --key")
 	f.StringVar(&s.keyFile, "key", "", "PEM file with the key of the client certificate")
 	f.BoolVar(&s.insecureSkipVerify, "insecure-skip-tls-verify", false, "do not verify the servers' certificates; only for tests")
-	f.StringVar(&s.user, "user", "", "NAME:PASSWORD to log in with, if authentication is enabled")
+	f.StringVar(&s.user, "user", "", "NAME or NAME:PASSWORD to log in with; a missing password is asked for")
+	f.StringVar(&s.password, "password", "", "password of --user (environment: KEELSON_PASSWORD)")
 }
 
 // TLSConfig returns the TLS configuration, or nil if no TLS flag is set.
@@ -70,46 +74,33 @@ func loadKeyPair(certFile, keyFile string) (tls.Certificate, error) {
 	return tls.X509KeyPair(textfile.DecodePEM(cert), textfile.DecodePEM(key))
 }
 
-// Credentials returns the user name and the password; both are empty without --user.
+// CheckCertificates returns an error if the files of --cacert, --cert and --key cannot be used.
+func CheckCertificates(caFile, certFile, keyFile string) error {
+	_, err := (&SecurityFlags{caFile: caFile, certFile: certFile, keyFile: keyFile}).TLSConfig()
+	return err
+}
+
+// Credentials returns the user name and the password; both are empty without --user. If the password is missing, it asks once.
 func (s *SecurityFlags) Credentials() (name, password string, err error) {
+	if s.user == "" && s.password != "" && s.command.Flags().Changed("password") {
+		return "", "", UsageErrorf("--password needs --user NAME")
+	}
 	if s.user == "" {
 		return "", "", nil
 	}
+	if s.password != "" {
+		return s.user, s.password, nil
+	}
 	name, password, ok := strings.Cut(s.user, ":")
-	if !ok || name == "" {
-		return "", "", UsageErrorf("--user must have the form NAME:PASSWORD")
+	if name == "" {
+		return "", "", UsageErrorf("--user must have the form NAME or NAME:PASSWORD")
 	}
-	return name, password, nil
-}
-
-// EnvironmentFlags returns the flags that can also be set with KEELSON_* and ETCDCTL_* variables.
-func EnvironmentFlags() []string {
-	return []string{"endpoints", "cacert", "cert", "key", "insecure-skip-tls-verify", "user"}
-}
-
-// ApplyEnvironment sets flags that are not on the command line from the environment. KEELSON_* takes
-// precedence over ETCDCTL_*.
-func ApplyEnvironment(c *cobra.Command, getenv func(string) string) error {
-	for _, name := range EnvironmentFlags() {
-		f := c.Flags().Lookup(name)
-		if f == nil || f.Changed {
-			continue
-		}
-		for _, prefix := range []string{"KEELSON_", "ETCDCTL_"} {
-			value := getenv(VariableName(prefix, name))
-			if value == "" {
-				continue
-			}
-			if err := f.Value.Set(value); err != nil {
-				return UsageErrorf("%s=%s: %w", VariableName(prefix, name), value, err)
-			}
-			break
-		}
+	if ok {
+		return name, password, nil
 	}
-	return nil
-}
-
-// VariableName returns the name of the environment variable for a flag.
-func VariableName(prefix, name string) string {
-	return prefix + strings.ToUpper(strings.ReplaceAll(name, "-", "_"))
+	t := terminal.Terminal{In: s.command.InOrStdin(), Out: s.command.ErrOrStderr()}
+	if s.password, err = t.Password(s.command.Context(), "Password of "+name+": "); err == nil && s.password == "" {
+		err = UsageErrorf("the password of %s is missing: type it, or use --password, KEELSON_PASSWORD or --user NAME:PASSWORD", name)
+	}
+	return name, s.password, err
 }

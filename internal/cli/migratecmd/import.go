@@ -57,7 +57,8 @@ func importCommand() *cobra.Command {
 		if !check {
 			return cmdline.UsageErrorf("a server imports the directory when it is started on it: run keelson --data-dir %s, or add --check to see first what it would import", args[0])
 		}
-		if _, err := cmdline.PrinterFor(c, output); err != nil {
+		out, err := cmdline.PrinterFor(c, output)
+		if err != nil {
 			return err
 		}
 		if content, err := (datadir.Dir{FS: vfs.Default, Path: args[0], WALDir: walDir}).Content(); err != nil {
@@ -72,7 +73,7 @@ func importCommand() *cobra.Command {
 		if err != nil {
 			return fmt.Errorf("%s cannot be imported: %w", args[0], err)
 		}
-		return reportImportCheck(c.OutOrStdout(), output, s, online.partial)
+		return reportImportCheck(c.OutOrStdout(), out, s, online.partial)
 	}
 	return c
 }

@@ -1,7 +1,6 @@
 package migratecmd
 
 import (
-	"encoding/json"
 	"fmt"
 	"io"
 	"strings"
@@ -14,12 +13,13 @@ import (
 )
 
 // reportImportCheck prints what an import would read. Data that it would leave out is an error, unless partial is set.
-func reportImportCheck(w io.Writer, format string, s *etcdimport.Summary, partial bool) error {
-	report := printImportSummary
-	if format == "json" {
-		report = printImportSummaryJSON
+func reportImportCheck(w io.Writer, out *cmdline.Printer, s *etcdimport.Summary, partial bool) (err error) {
+	if out.IsJSON() {
+		err = printImportSummaryJSON(out, s)
+	} else {
+		err = printImportSummary(w, s)
 	}
-	if err := report(w, s); err != nil || partial || len(s.LeftOut) == 0 {
+	if err != nil || partial || len(s.LeftOut) == 0 {
 		return err
 	}
 	return cmdline.ExplainedError("%w", etcdimport.PartialError(s.LeftOut, "--"+partialFlag))
@@ -56,9 +56,9 @@ func printImportSummary(w io.Writer, s *etcdimport.Summary) error {
 }
 
 // printImportSummaryJSON prints the same as one JSON object.
-func printImportSummaryJSON(w io.Writer, s *etcdimport.Summary) error {
+func printImportSummaryJSON(out *cmdline.Printer, s *etcdimport.Summary) error {
 	members := append([]cmdline.JSONMember{}, cmdline.MembershipToJSON(s.Members)...)
-	return json.NewEncoder(w).Encode(map[string]any{
+	return out.JSON(map[string]any{
 		"storage_version": s.StorageVersion, "cluster_version": s.ClusterVersion, "bytes": s.Bytes,
 		"cluster": cmdline.Hex(s.Cluster), "member": cmdline.Hex(s.Member), "members": members,
 		"versions": s.Versions, "revision": s.Revision, "compacted": s.Compact,

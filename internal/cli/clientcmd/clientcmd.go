@@ -1,0 +1,207 @@
+// Package clientcmd offers the commands of upstream's etcdctl as commands of keelson: get, put, lease, lock and the others.
+//
+// Upstream's code carries them out and prints their results. This package gives them the flags, variables, contexts and units of
+// all other commands, and adds "get --at", conditions and a lifetime for "put", and YAML. Like package etcdctl, it runs at most one
+// command in a process, which that command may end.
+package clientcmd
+
+import (
+	"cmp"
+	"errors"
+	"os"
+	"os/signal"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"go.etcd.io/etcd/etcdctl/v3/ctlv3/command"
+
+	"github.com/keelson-db/keelson/internal/cli/cmdline"
+)
+
+// upstreamCommands returns the constructors of etcdctl's commands by name.
+func upstreamCommands() map[string]func() *cobra.Command {
+	return map[string]func() *cobra.Command{
+		"alarm": command.NewAlarmCommand, "auth": command.NewAuthCommand, "check": command.NewCheckCommand,
+		"compact": command.NewCompactionCommand, "compaction": command.NewCompactionCommand, "defrag": command.NewDefragCommand,
+		"del": command.NewDelCommand, "downgrade": command.NewDowngradeCommand, "elect": command.NewElectCommand,
+		"endpoint": command.NewEndpointCommand, "get": command.NewGetCommand, "lease": command.NewLeaseCommand,
+		"lock": command.NewLockCommand, "make-mirror": command.NewMakeMirrorCommand, "put": command.NewPutCommand,
+		"role": command.NewRoleCommand, "snapshot": command.NewSnapshotCommand, "txn": command.NewTxnCommand,
+		"user": command.NewUserCommand, "watch": command.NewWatchCommand,
+	}
+}
+
+// Command returns the command for one of etcdctl's. It builds upstream's only when it is used, because that binds package variables.
+func Command(word, short string) *cobra.Command {
+	c := &cobra.Command{Use: word, Short: short, DisableFlagParsing: true}
+	c.RunE = func(c *cobra.Command, args []string) error { return execute(c, append([]string{word}, args...)) }
+	c.SetHelpFunc(func(c *cobra.Command, _ []string) { _ = execute(c, []string{word, "--help"}) }) // the help has no errors
+	c.ValidArgsFunction = func(c *cobra.Command, args []string, last string) ([]cobra.Completion, cobra.ShellCompDirective) {
+		if execute(c, slices.Concat([]string{CompletionRequest(), word}, args, []string{last})) == nil {
+			os.Exit(0) // the completions are printed
+		}
+		return nil, cobra.ShellCompDirectiveError
+	}
+	return c
+}
+
+// CompletionRequest returns the hidden cobra command with which the shell requests completions: with or without descriptions.
+func CompletionRequest() string {
+	if len(os.Args) > 1 && os.Args[1] == cobra.ShellCompNoDescRequestCmd {
+		return cobra.ShellCompNoDescRequestCmd
+	}
+	return cobra.ShellCompRequestCmd
+}
+
+// invocation is one run of a command.
+type invocation struct {
+	cmdline.Connection
+	args []string // the whole command line
+	at   string   // of get
+	put  putOptions
+}
+
+// execute runs a command line in a tree that has only upstream's command for outer.
+func execute(outer *cobra.Command, args []string) error {
+	v := &invocation{args: args}
+	root := &cobra.Command{Use: outer.Root().Name(), SilenceErrors: true, SilenceUsage: true}
+	GlobalFlags(root, &v.Connection)
+	root.PersistentFlags().AddFlagSet(root.Flags())
+	c := upstreamCommands()[outer.Name()]()
+	if c.Name() != outer.Name() {
+		c.Aliases = []string{outer.Name()}
+	}
+	root.AddCommand(c)
+	v.adopt(c)
+	root.SetIn(outer.InOrStdin())
+	root.SetOut(outer.OutOrStdout())
+	root.SetErr(outer.ErrOrStderr())
+	root.SetFlagErrorFunc(outer.FlagErrorFunc())
+	root.SetArgs(args)
+	cobra.EnablePrefixMatching = true // "lease gr" is "lease grant"
+	defer func() { cobra.EnablePrefixMatching = false }()
+	return root.ExecuteContext(cmp.Or(outer.Context(), outer.Root().Context()))
+}
+
+// adopt makes one of upstream's commands, and those below it, behave like ours.
+func (v *invocation) adopt(c *cobra.Command) {
+	c.GroupID = ""
+	c.Long = strings.ReplaceAll(c.Long, "etcdctl ", c.Root().Name()+" ")
+	c.DisableFlagsInUseLine = strings.Contains(c.Use, "[options]")
+	acceptUnits(c)
+	for _, sub := range c.Commands() {
+		v.adopt(sub)
+	}
+	upstream := c.Run
+	if c.Run = nil; upstream == nil {
+		c.Args, c.RunE = cmdline.RejectUnknownCommand, func(c *cobra.Command, _ []string) error { return c.Help() }
+		return
+	}
+	switch path(c) {
+	case "get":
+		c.Flags().StringVar(&v.at, "at", "", "get the keys as they were at a time, such as '2026-12-25 18:00', or 10m or 7d before now")
+	case "put":
+		v.put.flags(c)
+	}
+	c.RunE = func(c *cobra.Command, args []string) error {
+		if v.Format == "yaml" {
+			return v.runAsYAML(c)
+		}
+		if err := convertArguments(c, args); err != nil {
+			return err
+		}
+		if err := v.connect(c); err != nil {
+			return err
+		}
+		switch {
+		case c.Flags().Changed("at"):
+			return v.withClient(c, args, v.getAt)
+		case path(c) == "put" && v.put.given(c):
+			return v.withClient(c, args, v.putIf)
+		}
+		if err := v.handOver(c); err != nil {
+			return err
+		}
+		upstream(c, args)
+		return nil
+	}
+}
+
+// path returns the words of a command after the program's name.
+func path(c *cobra.Command) string { return strings.TrimPrefix(c.CommandPath(), c.Root().Name()+" ") }
+
+// connect applies variables and the context, and checks that a server can be reached: etcdctl retries for five seconds and does not
+// report the cause.
+func (v *invocation) connect(c *cobra.Command) error {
+	if err := v.ApplyDefaults(c); err != nil || connectsDifferently(c) {
+		return err
+	}
+	return v.CheckReachable()
+}
+
+// connectsDifferently reports whether etcdctl finds or contacts the servers in a way that our client lacks.
+func connectsDifferently(c *cobra.Command) bool {
+	return isSet(c, "discovery-srv") || isSet(c, "insecure-transport")
+}
+
+// isSet reports whether one of etcdctl's flags is on the command line or in its variable.
+func isSet(c *cobra.Command, name string) bool {
+	return c.Flags().Changed(name) || os.Getenv(cmdline.VariableName("ETCDCTL_", name)) != ""
+}
+
+// handOver prepares the process for upstream's code, which reads the flags and then the ETCDCTL_* variables.
+func (v *invocation) handOver(c *cobra.Command) error {
+	f := c.Flags()
+	errs := []error{cmdline.ExportEnvironment(c)}
+	if !f.Changed("endpoints") {
+		v.Endpoints = nil // the variable is appended to them
+	}
+	if f.Changed("output") {
+		errs = append(errs, f.Set("write-out", v.Format))
+	}
+	if !isSet(c, "dial-timeout") {
+		errs = append(errs, f.Set("dial-timeout", upstreamDialTimeout))
+	}
+	if user := c.Flag("user").Value.String(); user != "" && !isSet(c, "auth-jwt-token") && !strings.Contains(user, ":") {
+		_, password, err := v.Secure.Credentials()
+		if err != nil {
+			return err
+		}
+		errs = append(errs, c.Flag("password").Value.Set(password))
+	}
+	for _, name := range append(cmdline.EnvironmentFlags(), "write-out") {
+		if f.Changed(name) { // upstream refuses a flag together with its variable
+			errs = append(errs, os.Unsetenv(cmdline.VariableName("ETCDCTL_", name)))
+		}
+	}
+	if os.Getenv(clientLogVariable) == "" && !isSet(c, "debug") { // the client would log each error before it is printed
+		errs = append(errs, os.Setenv(clientLogVariable, "error"))
+	}
+	signal.Reset()
+	return errors.Join(errs...)
+}
+
+// clientLogVariable sets the level of the log of etcd's client library.
+const clientLogVariable = "ETCD_CLIENT_DEBUG"
+
+// withClient runs a command that this package carries out itself.
+func (v *invocation) withClient(c *cobra.Command, args []string, act func(*cobra.Command, []string) error) (err error) {
+	if connectsDifferently(c) || isSet(c, "auth-jwt-token") {
+		return cmdline.UsageErrorf("--at, --ttl, --if-revision and --if-absent do not work with --discovery-srv, --insecure-transport or --auth-jwt-token: use --endpoints and --user")
+	}
+	if !c.Flags().Changed("output") && !c.Flags().Changed("write-out") {
+		v.Format = cmp.Or(os.Getenv("ETCDCTL_WRITE_OUT"), v.Format)
+	}
+	if !slices.Contains([]string{"simple", "json", "fields", "protobuf"}, v.Format) {
+		return cmdline.UsageErrorf("unknown output format %q: use simple, json, yaml, fields or protobuf", v.Format)
+	}
+	if v.Client, err = v.Dial(v.Endpoints); err != nil {
+		return err
+	}
+	defer v.Client.Close() // a failed close loses nothing
+	return v.Explain(act(c, args))
+}
+
+// isOn returns the value of a boolean flag.
+func isOn(c *cobra.Command, name string) bool { return c.Flag(name).Value.String() == "true" }

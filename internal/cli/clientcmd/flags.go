@@ -1,0 +1,129 @@
+package clientcmd
+
+import (
+	"io"
+	"os"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"github.com/keelson-db/keelson/internal/base/units"
+	"github.com/keelson-db/keelson/internal/cli/cmdline"
+)
+
+// upstreamDialTimeout is etcdctl's default of --dial-timeout.
+const upstreamDialTimeout = "2s"
+
+// GlobalFlags adds the flags of a connection, and those that only etcdctl has for all its commands, with its defaults.
+func GlobalFlags(c *cobra.Command, x *cmdline.Connection) {
+	x.Flags(c)
+	f := c.Flags()
+	f.Lookup("output").Usage = "output format: simple, json, yaml, fields, table or protobuf"
+	f.Bool("hex", false, "print keys and values as hexadecimal numbers")
+	rare := pflag.NewFlagSet("", pflag.ContinueOnError) // "keelson etcdctl options" describes them
+	rare.Bool("debug", false, "")
+	rare.Bool("insecure-transport", true, "")
+	rare.Bool("insecure-discovery", true, "")
+	rare.StringP("discovery-srv", "d", "", "")
+	rare.String("discovery-srv-name", "", "")
+	rare.String("auth-jwt-token", "", "")
+	cmdline.DurationVar(rare, new(time.Duration), "keepalive-time", 2*time.Second, "")
+	cmdline.DurationVar(rare, new(time.Duration), "keepalive-timeout", 6*time.Second, "")
+	for _, name := range []string{"max-request-bytes", "max-recv-bytes"} {
+		rare.Int(name, 0, "")
+		convertFlag(rare.Lookup(name), units.Size)
+	}
+	rare.VisitAll(func(one *pflag.Flag) { one.Hidden = true })
+	f.AddFlagSet(rare)
+}
+
+// Leading returns a command line whose global flags before the command have the form --name=value, in which cobra finds the
+// command, and that command's name. The name is empty if other flags precede it, or if there is none.
+func Leading(args []string) (line []string, name string) {
+	c := new(cobra.Command)
+	GlobalFlags(c, new(cmdline.Connection))
+	f := c.Flags()
+	f.SetInterspersed(false)
+	f.SetOutput(io.Discard)
+	err := f.ParseAll(args, func(flag *pflag.Flag, value string) error {
+		line = append(line, "--"+flag.Name+"="+value)
+		return nil
+	})
+	if err != nil || f.NArg() == 0 || f.ArgsLenAtDash() >= 0 {
+		return args, ""
+	}
+	return append(line, f.Args()...), f.Arg(0)
+}
+
+// PrepareEtcdctl passes the KEELSON_* variables and the context to upstream's etcdctl. It leaves errors in the flags to etcdctl.
+func PrepareEtcdctl(args []string) error {
+	var x cmdline.Connection
+	c := new(cobra.Command)
+	GlobalFlags(c, &x)
+	c.Flags().BoolP("help", "h", false, "")
+	c.Flags().ParseErrorsAllowlist.UnknownFlags = true
+	if c.Flags().Parse(args) != nil || c.Flags().Changed("help") {
+		return nil //nolint:nilerr // etcdctl explains its own flags
+	}
+	if err := cmdline.ApplyEnvironment(c, os.Getenv); err != nil {
+		return err
+	}
+	return cmdline.ExportEnvironment(c)
+}
+
+// convertedValue is a number of upstream's that also accepts our spellings.
+type convertedValue struct {
+	pflag.Value
+	parse func(string) (int64, error)
+}
+
+func (v convertedValue) Set(text string) error {
+	text, err := convert(text, v.parse)
+	if err != nil {
+		return err
+	}
+	return v.Value.Set(text)
+}
+
+func convertFlag(f *pflag.Flag, parse func(string) (int64, error)) {
+	f.Value = convertedValue{f.Value, parse}
+}
+
+// convert returns the number that a text means. A bare number is left to upstream.
+func convert(text string, parse func(string) (int64, error)) (string, error) {
+	if _, err := strconv.ParseInt(text, 0, 64); err == nil {
+		return text, nil
+	}
+	n, err := parse(text)
+	return strconv.FormatInt(n, 10), err
+}
+
+func seconds(text string) (int64, error) { return units.Count(text, time.Second) }
+
+// acceptUnits lets the flags of one of upstream's commands accept our revisions and durations.
+func acceptUnits(c *cobra.Command) {
+	accept := func(f *pflag.Flag) {
+		switch {
+		case f.Name == "rev" || strings.HasSuffix(f.Name, "-rev"):
+			convertFlag(f, units.Revision)
+		case f.Name == "ttl":
+			convertFlag(f, seconds)
+		}
+	}
+	c.Flags().VisitAll(accept)
+	c.PersistentFlags().VisitAll(accept)
+}
+
+// convertArguments does the same for a command's arguments.
+func convertArguments(c *cobra.Command, args []string) (err error) {
+	parse := map[string]func(string) (int64, error){"lease grant": seconds, "compaction": units.Revision}[path(c)]
+	if parse != nil && len(args) == 1 {
+		if args[0], err = convert(args[0], parse); err != nil {
+			return cmdline.UsageErrorf("%w", err)
+		}
+	}
+	return nil
+}
