@@ -3,7 +3,6 @@ package server
 import (
 	"context"
 	"errors"
-	"net/http"
 	"slices"
 	"time"
 
@@ -21,8 +20,6 @@ const (
 	// between two: the source may not have applied yet that the member was added.
 	maxJoinFetches = 20
 	joinPause      = 500 * time.Millisecond
-	// transferReportInterval is how often the leader is informed about snapshots that are being fetched.
-	transferReportInterval = time.Second
 )
 
 // completedTransfer is a snapshot that was fetched. The run that fetched it ends, and the next run records it in its
@@ -91,29 +88,6 @@ func (ms *members) catchUp(ctx context.Context) error {
 	}
 }
 
-// reportTransfers regularly reports to the leader which snapshots are being fetched from this member, so that the
-// leader keeps the log after them.
-func (ms *members) reportTransfers(ctx context.Context) error {
-	ticker := time.NewTicker(transferReportInterval)
-	defer ticker.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-ticker.C:
-		}
-		index, ok := ms.transfers.OldestIndex()
-		if !ok {
-			continue
-		}
-		ask, cancel := context.WithTimeout(ctx, transferReportInterval)
-		ms.reportTransfer(ask, index)
-		cancel()
-	}
-}
-
-func (ms *members) isLeader() bool { st := ms.replica.Status(); return st.Leader == st.ID }
-
 // fetchState fetches a snapshot from one of the other members.
 func (ms *members) fetchState(ctx context.Context, least uint64) (err error) {
 	members, received := ms.data.machine.Members(), ms.metrics.Network.SnapshotReceive
@@ -162,30 +136,10 @@ func (ms *members) fetchSources() []membership.Member {
 	return slices.Concat(first, leading, absent)
 }
 
-// retainLogForTransfer makes the leader keep the log from the current entry on before a new snapshot is sent.
-func (ms *members) retainLogForTransfer(next http.Handler) http.Handler {
-	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if r.Method == http.MethodGet && !r.URL.Query().Has("id") {
-			ctx, cancel := context.WithTimeout(r.Context(), transferReportInterval)
-			ms.reportTransfer(ctx, ms.replica.Status().Applied) // the snapshot is not older
-			cancel()
-		}
-		next.ServeHTTP(w, r)
-	})
-}
-
-// reportTransfer records, here and at the leader, that a snapshot up to an entry or a later one is being fetched.
-func (ms *members) reportTransfer(ctx context.Context, index uint64) {
-	ms.replica.ReportSnapshotTransfer(uint64(ms.data.machine.Members().LocalID()), index)
-	if err := ms.leader.ReportSnapshotTransfer(ctx, index); err != nil && !ms.isLeader() {
-		ms.log.Debug("could not report the snapshot transfer to the leader", "error", err.Error())
-	}
-}
-
 // fetch fetches a snapshot into the directory beside the state.
 func (d *data) fetch(ctx context.Context, w fetchRequest) error {
 	progress := new(snaptransfer.Progress)
-	ended := d.env.reportTransferProgress(progress)
+	ended := d.reportTransferProgress(progress)
 	_, err := snaptransfer.Fetch(ctx, d.peers.client, w.sources, snaptransfer.FetchOptions{
 		FS: d.env.FS, Dir: d.stateDir(), Cluster: w.cluster, Local: w.local, Log: w.log, MinIndex: w.minIndex,
 		RowBytes: maxRowBytes(d.config), Progress: progress, Logger: d.env.Log,

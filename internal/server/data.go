@@ -5,12 +5,14 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"sync/atomic"
 	"syscall"
 
 	"github.com/keelson-db/keelson/internal/base/metrics"
 	"github.com/keelson-db/keelson/internal/config"
 	"github.com/keelson-db/keelson/internal/migrate/etcdexport"
 	"github.com/keelson-db/keelson/internal/migrate/etcdimport"
+	"github.com/keelson-db/keelson/internal/raft/catchup"
 	"github.com/keelson-db/keelson/internal/raft/quorumloss"
 	"github.com/keelson-db/keelson/internal/replication"
 	"github.com/keelson-db/keelson/internal/state"
@@ -39,8 +41,9 @@ type data struct {
 	localState
 	peers           *peerListeners
 	log             *raftlog.Log
-	firstStart      bool     // this start created the initial state
-	changedPeerURLs []string // new peer URLs to publish, or nil
+	firstStart      bool                           // this start created the initial state
+	changedPeerURLs []string                       // new peer URLs to publish, or nil
+	fetching        atomic.Pointer[catchup.Status] // nil unless a snapshot is being fetched
 }
 
 // openData opens the data directory. If it is empty, openData initializes it with the state of a new cluster or with a

@@ -107,7 +107,7 @@ func joinError(err error) error {
 // requestPromotion makes a learner that has joined by itself ask to become a voter until it is one.
 func (ms *members) requestPromotion(ctx context.Context) error {
 	members := ms.data.machine.Members()
-	if len(ms.config.Join) == 0 && !ms.config.AutoRejoin {
+	if len(ms.config.Join) == 0 && !ms.config.AutoRejoin || !ms.awaitCaughtUp(ctx) {
 		return nil
 	}
 	ticker := time.NewTicker(promotePause)

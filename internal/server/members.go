@@ -8,11 +8,13 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"sync/atomic"
 	"time"
 
 	"github.com/keelson-db/keelson/internal/api/rpc"
 	"github.com/keelson-db/keelson/internal/backup"
 	"github.com/keelson-db/keelson/internal/base/version"
+	"github.com/keelson-db/keelson/internal/raft/catchup"
 	"github.com/keelson-db/keelson/internal/raft/peer"
 	"github.com/keelson-db/keelson/internal/raft/peercodec"
 	"github.com/keelson-db/keelson/internal/raft/replica"
@@ -39,11 +41,15 @@ type members struct {
 	lastTransfer *completedTransfer // set by catchUp before it ends
 	membership   *rpc.Membership    // membership changes on behalf of this server
 	joinTokens   joinTokens
+
+	holds     catchup.Holds                  // of other members
+	replaying atomic.Pointer[catchup.Status] // nil unless this member is behind after its start
+	caughtUp  chan struct{}                  // closed when it has caught up
 }
 
 // openMembers opens the peer sockets and the data directory.
 func openMembers(ctx context.Context, b *base) (_ *members, err error) {
-	ms := &members{base: b}
+	ms := &members{base: b, caughtUp: make(chan struct{})}
 	defer func() {
 		if err != nil {
 			err = errors.Join(err, ms.disconnect(), ms.closeData())
@@ -78,7 +84,7 @@ func (ms *members) connect(s *Server) {
 	}
 	ms.logCompactor = maintenance.NewLogCompactor(maintenance.LogCompactorOptions{
 		Log: ms.data.log, Engine: ms.data.engine, Machine: machine, Followers: ms.replica, Backups: backups, CatchUp: c.SnapshotCatchUpEntries,
-		Disk: ms.env.space, SyncLog: ms.replica.SyncLog,
+		Disk: ms.env.space, SyncLog: ms.replica.SyncLog, CatchingUp: ms.replica.CatchingUp, StartDelay: holdStartDelay, Logger: ms.log,
 	})
 	ms.autopilot = maintenance.NewAutopilot(maintenance.AutopilotOptions{
 		Promote: c.AutopilotPromote, RemoveDeadAfter: c.AutopilotRemoveDeadAfter,
@@ -101,9 +107,10 @@ func (ms *members) connect(s *Server) {
 	ms.peers.enableReverseDial(ms.dialReverse)
 	ms.transfers = snaptransfer.NewServer(machine, snaptransfer.Options{
 		Cluster: machine.Members().ClusterID(), BytesPerSecond: int64(c.SnapshotRate), OnStart: ms.countTransfer, Log: ms.log,
+		OnDelivered: ms.holds.Delivered,
 	})
 	mux := http.NewServeMux()
-	mux.Handle(snaptransfer.Path, ms.retainLogForTransfer(ms.transfers))
+	mux.Handle(snaptransfer.Path, ms.prepareTransfer(ms.transfers))
 	mux.Handle(bootstrap.JoinPath, bootstrap.JoinHandler(ms.handleJoin))
 	mux.Handle("/", ms.mesh.Handler())
 	ms.peers.build(browserPolicy(c).Guard(mux, ms.log), ms.env)
@@ -131,7 +138,7 @@ func (ms *members) enter(ctx context.Context) error { return waitForLeader(ctx, 
 func (ms *members) goroutines(ctx context.Context) []func() error {
 	bind := func(run func(context.Context) error) func() error { return func() error { return run(ctx) } }
 	return append(ms.peers.goroutines(ctx), bind(ms.mesh.Run), bind(ms.catchUp), bind(ms.reportPromotion), bind(ms.publishPeerURLs),
-		bind(ms.transfers.Run), bind(ms.reportTransfers), bind(ms.requestPromotion), bind(ms.dropSetAside),
+		bind(ms.transfers.Run), bind(ms.holdLog), bind(ms.followReplay), bind(ms.requestPromotion), bind(ms.dropSetAside),
 		until(ctx, ms.replica.Run), ms.replica.RunAppend, ms.replica.RunApply, until(ctx, ms.data.log.Run),
 		until(ctx, ms.logCompactor.Run), until(ctx, ms.autopilot.Run))
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/keelson-db/keelson/internal/base/version"
 	"github.com/keelson-db/keelson/internal/pb/keelsonpb"
+	"github.com/keelson-db/keelson/internal/raft/catchup"
 	"github.com/keelson-db/keelson/internal/service/maintenance"
 	"github.com/keelson-db/keelson/internal/state/membership"
 )
@@ -41,6 +42,8 @@ type MemberStatus struct {
 	StallSeconds float64 `json:"stall_seconds,omitempty"`
 	// DiskFull says that the member refuses writes because its disk is full.
 	DiskFull bool `json:"disk_full,omitempty"`
+	// CatchingUp is set while the member fetches a snapshot, or is behind the leader after its start.
+	CatchingUp *catchup.Status `json:"catching_up,omitempty"`
 	// Backups is what the member knows about each store of the continuous backup.
 	Backups []*keelsonpb.BackupStatus `json:"backups,omitempty"`
 }
@@ -57,7 +60,7 @@ func (s *Server) ownStatus() MemberStatus {
 		ID: hex(st.ID), Name: local.Name, Role: s.role(local), Version: version.Keelson(), Revision: int64(s.data.machine.KV().Stats().Rev),
 		Committed: st.Commit, Applied: st.Applied, DataBytes: data,
 		DiskBytes: s.data.engine.Stats().DiskBytes, StallSeconds: s.data.engine.DiskStall().Seconds(),
-		DiskFull: s.jobs.quota.DiskFull(), Backups: s.backupStatus(),
+		DiskFull: s.jobs.quota.DiskFull(), Backups: s.backupStatus(), CatchingUp: s.cluster.catchingUp(),
 	}
 }
 

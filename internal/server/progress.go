@@ -7,6 +7,7 @@ import (
 
 	"github.com/dustin/go-humanize"
 
+	"github.com/keelson-db/keelson/internal/raft/catchup"
 	"github.com/keelson-db/keelson/internal/raft/snaptransfer"
 )
 
@@ -20,12 +21,11 @@ func (e Env) reportProgress(format string, args ...any) {
 	}
 }
 
-// reportTransferProgress regularly shows the progress of a snapshot transfer until the returned function is called with
-// the result.
-func (e Env) reportTransferProgress(p *snaptransfer.Progress) (ended func(error)) {
-	if e.ReportProgress == nil {
-		return func(error) {}
-	}
+// reportTransferProgress regularly shows the progress of a snapshot transfer, also in the member's status, until the returned
+// function is called with the result.
+func (d *data) reportTransferProgress(p *snaptransfer.Progress) (ended func(error)) {
+	e := d.env
+	d.fetching.Store(&catchup.Status{Phase: catchup.Fetching})
 	start, stop, done := time.Now(), make(chan struct{}), make(chan struct{})
 	go func() {
 		defer close(done)
@@ -37,15 +37,21 @@ func (e Env) reportTransferProgress(p *snaptransfer.Progress) (ended func(error)
 				return
 			case <-ticker.C:
 			}
-			if total := p.Total.Load(); total > 0 {
-				n := p.Done.Load()
-				e.reportProgress("fetching the state: %s of about %s at %s", humanize.Bytes(uint64(n)), humanize.Bytes(uint64(total)), formatRate(n, start))
+			status := p.Status.Load()
+			if status == nil {
+				continue
+			}
+			d.fetching.Store(status)
+			if n, total := p.Done.Load(), p.Total.Load(); status.Left > 0 {
+				e.reportProgress("fetching the state: %s of about %s at %s, %s", humanize.Bytes(uint64(n)), humanize.Bytes(uint64(total)),
+					formatRate(n, start), status.TimeLeft())
 			}
 		}
 	}()
 	return func(err error) {
 		close(stop)
 		<-done
+		d.fetching.Store(nil)
 		if n := p.Done.Load(); err == nil {
 			e.reportProgress("fetched %s in %v", humanize.Bytes(uint64(n)), time.Since(start).Round(100*time.Millisecond))
 		}
@@ -65,6 +71,9 @@ func (ms *members) reportPromotion(ctx context.Context) error {
 	case <-ctx.Done():
 		return nil
 	case <-ms.ready:
+	}
+	if !ms.awaitCaughtUp(ctx) {
+		return nil
 	}
 	members, reported := ms.data.machine.Members(), false
 	for {

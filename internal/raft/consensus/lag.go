@@ -128,8 +128,8 @@ func (c *Core) updateProgress() {
 	c.view.Progress, c.viewChanged = all, true
 }
 
-// ReportSnapshotTransfer reports snapshot transfers from a member, the oldest of which reaches up to index, so that the
-// log after it is kept.
+// ReportSnapshotTransfer reports that members catch up from a member, by a snapshot or by its log, so that the log after
+// index is kept.
 func (c *Core) ReportSnapshotTransfer(now time.Time, from, index uint64) {
 	c.setTime(now)
 	c.lag.transfers[snapshotKey{from, index}] = now
@@ -152,4 +152,14 @@ func (c *Core) CompactableIndex(now time.Time) uint64 {
 		keep = min(keep, t.index)
 	}
 	return keep
+}
+
+// CatchingUp reports whether the log is kept because of ReportSnapshotTransfer.
+func (c *Core) CatchingUp(now time.Time) bool {
+	for _, at := range c.lag.transfers {
+		if now.Sub(at) <= snapshotLogRetention {
+			return true
+		}
+	}
+	return false
 }

@@ -412,7 +412,11 @@ func TestLogIsKeptForSnapshotTransfer(t *testing.T) {
 	if got := leader.core.CompactableIndex(c.now); got != sent {
 		t.Errorf("the log may be truncated up to entry %d during a transfer that reaches up to entry %d", got, sent)
 	}
+	during := leader.core.CatchingUp(c.now)
 	c.run(snapshotLogRetention + time.Second)
+	if after := leader.core.CatchingUp(c.now); !during || after {
+		t.Errorf("a member is catching up during the transfer: %v, after it: %v", during, after)
+	}
 	if got, want := leader.core.CompactableIndex(c.now), leader.machine.Applied().Index; got != want {
 		t.Errorf("after the transfer the log may be truncated up to entry %d, want %d", got, want)
 	}

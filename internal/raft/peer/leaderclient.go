@@ -85,10 +85,9 @@ func (l *LeaderClient) Promote(ctx context.Context, id uint64) error {
 	return err
 }
 
-// ReportSnapshotTransfer tells the leader that a member is fetching a snapshot up to this entry from this member, so
-// that the leader keeps the log after it.
-func (l *LeaderClient) ReportSnapshotTransfer(ctx context.Context, index uint64) error {
-	_, err := l.request(ctx, RequestReportTransfer, index, 0)
+// HoldLog tells a member to keep the log after an entry, for a member that is catching up.
+func (m *Mesh) HoldLog(ctx context.Context, member, index uint64) error {
+	_, err := m.Request(ctx, member, RequestReportTransfer, binary.BigEndian.AppendUint64(nil, index))
 	return err
 }
 

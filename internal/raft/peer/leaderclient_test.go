@@ -71,7 +71,7 @@ func TestLeaderClient(t *testing.T) {
 	if err := leader.Promote(ctx, 5); err != nil {
 		t.Errorf("promote: %v", err)
 	}
-	if err := leader.ReportSnapshotTransfer(ctx, 77); err != nil || fetches.fetching != [2]uint64{1, 77} {
+	if err := leader.mesh.HoldLog(ctx, leader.status().Leader, 77); err != nil || fetches.fetching != [2]uint64{1, 77} {
 		t.Errorf("fetching: %v, %v", err, fetches.fetching)
 	}
 	err := leader.Promote(ctx, 6)

@@ -12,6 +12,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/keelson-db/keelson/internal/base/ctxtime"
+	"github.com/keelson-db/keelson/internal/raft/catchup"
 	"github.com/keelson-db/keelson/internal/state"
 	"github.com/keelson-db/keelson/internal/state/membership"
 	"github.com/keelson-db/keelson/internal/storage"
@@ -32,6 +33,8 @@ const (
 	DefaultRowBytes = 64 << 20
 	// reportInterval is the time between two log lines about the progress.
 	reportInterval = 5 * time.Second
+	// estimateInterval is the time between two estimates of the remaining time.
+	estimateInterval = 250 * time.Millisecond
 )
 
 // FetchOptions are the settings of Fetch.
@@ -55,6 +58,8 @@ type FetchOptions struct {
 type Progress struct {
 	Done  atomic.Int64 // received bytes, uncompressed
 	Total atomic.Int64 // approximate size of the snapshot (bytes); 0 while it is unknown
+	// Status is nil until there is a rate to estimate from.
+	Status atomic.Pointer[catchup.Status]
 }
 
 // Fetch fetches a snapshot from one of the sources, which are base URLs of peer ports, and stores it where
@@ -111,6 +116,8 @@ func fetchFrom(ctx context.Context, client *http.Client, source string, o FetchO
 	defer func() { err = errors.Join(err, t.close(ctx)) }()
 	o.Progress.Done.Store(0)
 	o.Progress.Total.Store(0)
+	o.Progress.Status.Store(nil)
+	t.estimator.Phase = catchup.Fetching
 	for left := maxAttempts; ; {
 		before := t.received.frames
 		err := t.connect(ctx)

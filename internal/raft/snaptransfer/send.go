@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/keelson-db/keelson/internal/state"
+	"github.com/keelson-db/keelson/internal/state/membership"
 )
 
 // ServeHTTP handles the requests to Path.
@@ -63,6 +64,12 @@ func parseQuery(values url.Values, from string) (q query, err error) {
 		return q, newHTTPError(http.StatusBadRequest, "frame=%d requires the ID of the snapshot", q.frames)
 	}
 	return q, nil
+}
+
+// NewSnapshotFor reports whether a request asks for a new snapshot, and for which member.
+func NewSnapshotFor(r *http.Request) (to membership.ID, ok bool) {
+	q, err := parseQuery(r.URL.Query(), r.Header.Get(headerFrom))
+	return membership.ID(q.from), err == nil && r.Method == http.MethodGet && q.id == ""
 }
 
 func (s *Server) serve(w http.ResponseWriter, r *http.Request) (err error) {
@@ -160,7 +167,11 @@ func (s *Server) deleteSnapshot(ctx context.Context, q query, stop func()) error
 	if err != nil {
 		return err
 	}
-	err = v.close(v.sent && q.frames == v.pos.frames)
+	arrived := v.sent && q.frames == v.pos.frames
+	if arrived && s.o.OnDelivered != nil {
+		s.o.OnDelivered(time.Now(), v.to, v.view.Applied.Index)
+	}
+	err = v.close(arrived)
 	s.unregister(v)
 	return err
 }

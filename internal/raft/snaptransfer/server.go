@@ -56,7 +56,9 @@ type Options struct {
 	// OnStart is called for each new snapshot with the ID of the member that fetches it. The function that it returns
 	// is called when the snapshot is closed, and arrived says whether the member has received it. OnStart may be nil.
 	OnStart func(to uint64) (ended func(arrived bool))
-	Log     *slog.Logger // nil discards the log
+	// OnDelivered is called when a member has received the snapshot that reaches up to index. It may be nil.
+	OnDelivered func(now time.Time, to, index uint64)
+	Log         *slog.Logger // nil discards the log
 }
 
 // Server sends snapshots of the state to other members.
@@ -186,6 +188,7 @@ func (s *Server) createSnapshot(to, least uint64, stop func()) (*snapshot, error
 		return nil, newHTTPError(http.StatusServiceUnavailable, "this member has applied log entry %d, but %d is required", at, least)
 	}
 	v := newSnapshot(rand.Text())
+	v.to = to
 	<-v.token
 	if s.full() {
 		if _, err := s.expire(time.Now(), replaceableIdle); err != nil {

@@ -33,6 +33,7 @@ type position struct {
 // snapshot is a snapshot of the state that is being sent, with the position of the transfer.
 type snapshot struct {
 	id string
+	to uint64 // the member that fetches it
 	// token holds one token. The request that has taken it owns all fields except the last group.
 	token           chan struct{}
 	view            *state.View // nil before the snapshot is created and after it is closed

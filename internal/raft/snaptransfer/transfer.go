@@ -12,6 +12,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/keelson-db/keelson/internal/raft/catchup"
 	"github.com/keelson-db/keelson/internal/state"
 	"github.com/keelson-db/keelson/internal/state/command"
 	"github.com/keelson-db/keelson/internal/storage"
@@ -51,6 +52,8 @@ type transfer struct {
 	engine        *storage.Engine
 	builder       *state.Builder
 	reported      time.Time
+	estimator     catchup.Estimator
+	estimated     time.Time
 	diskCheckedAt uint64 // received bytes at the last check of the free disk space
 }
 
@@ -149,7 +152,8 @@ func (t *transfer) checkResponse(resp *http.Response) error {
 	}
 	t.o.Progress.Total.Store(offer.bytes)
 	t.o.Logger.Info("fetching a snapshot of the state", "from", t.source, "bytes", offer.bytes, "index", offer.applied.Index)
-	t.reported = time.Now()
+	t.reported, t.estimated = time.Now(), time.Now()
+	t.estimator.Observe(t.estimated, uint64(offer.bytes))
 	return nil
 }
 
@@ -298,8 +302,15 @@ func (t *transfer) close(ctx context.Context) error {
 // report updates the progress and logs it regularly.
 func (t *transfer) report() {
 	t.o.Progress.Done.Store(int64(t.received.bytes))
+	if time.Since(t.estimated) < estimateInterval {
+		return
+	}
+	t.estimated = time.Now()
+	status := t.estimator.Observe(t.estimated, uint64(max(0, t.info.bytes-int64(t.received.bytes))))
+	t.o.Progress.Status.Store(&status)
 	if time.Since(t.reported) >= reportInterval {
 		t.reported = time.Now()
-		t.o.Logger.Info("fetching a snapshot of the state", "from", t.source, "bytes", t.received.bytes, "of about", t.info.bytes)
+		t.o.Logger.Info("fetching a snapshot of the state", "from", t.source, "bytes", t.received.bytes, "of about", t.info.bytes,
+			"estimate", status.TimeLeft())
 	}
 }

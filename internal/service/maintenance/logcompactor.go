@@ -3,8 +3,10 @@ package maintenance
 import (
 	"context"
 	"fmt"
+	"log/slog"
 	"time"
 
+	"github.com/keelson-db/keelson/internal/base/ctxtime"
 	"github.com/keelson-db/keelson/internal/state"
 	"github.com/keelson-db/keelson/internal/storage/diskspace"
 )
@@ -14,9 +16,15 @@ const (
 	// truncated (bytes). The log exceeds it by what is appended meanwhile.
 	MaxLogBytes = 128 << 20
 	// MaxRetainedLogBytes is the size of the raft log up to which it is kept for members that still need it:
-	// followers that are behind, members that fetch a snapshot, and continuous backups whose store does not accept anything (bytes). Above
+	// followers that have stopped, and continuous backups whose store does not accept anything (bytes). Above
 	// it, these members need a new snapshot transfer, and the backups have a gap.
 	MaxRetainedLogBytes = 1 << 30
+	// MaxHeldLogBytes takes the place of MaxRetainedLogBytes while a member is catching up (bytes). Above MaxRetainedLogBytes, the
+	// log takes at most half of the space that its volume has for it, so that it never makes the disk short.
+	MaxHeldLogBytes = 64 << 30
+	// holdGrace is how long MaxHeldLogBytes still applies after a member has caught up. The log shrinks meanwhile, so that its
+	// size does not count against the other readers.
+	holdGrace = time.Minute
 	// MaxCatchUpLogBytes is the size of the raft log up to which entries are kept for members that are behind and not
 	// active (bytes). One entry can hold hundreds of commands, so their number alone is no limit for the disk space.
 	MaxCatchUpLogBytes = 32 << 20
@@ -51,6 +59,11 @@ type LogCompactorOptions struct {
 	Machine   *state.Machine
 	Followers LogReader
 	Backups   []LogReader
+	// CatchingUp reports whether Followers includes a member that is catching up and makes progress. It may be nil.
+	CatchingUp func() bool
+	// StartDelay is how long the log of a member with peers is left alone after a start, until it has heard who needs it.
+	StartDelay time.Duration
+	Logger     *slog.Logger // required with CatchingUp
 	// CatchUp is how many applied entries are kept for members that are behind and not active, while the log has at most
 	// MaxCatchUpLogBytes. The log of a single member keeps none: a member that is added gets a snapshot.
 	CatchUp uint64
@@ -66,6 +79,8 @@ type LogCompactorOptions struct {
 type LogCompactor struct {
 	opts                       LogCompactorOptions
 	maxBytes, maxRetainedBytes int64
+	heldAt                     time.Time // when a member was last catching up
+	warned                     bool      // the log exceeds the limit for such members
 }
 
 // NewLogCompactor returns a LogCompactor with the given options.
@@ -77,6 +92,9 @@ func NewLogCompactor(o LogCompactorOptions) *LogCompactor {
 // log exceeds MaxLogBytes because of unflushed entries, it requests a flush. It returns an error if the disk
 // fails.
 func (c *LogCompactor) Run(ctx context.Context) error {
+	if c.opts.StartDelay > 0 && c.hasPeers() && !c.short() && !ctxtime.Sleep(ctx, c.opts.StartDelay) {
+		return nil
+	}
 	ticker := time.NewTicker(logCheckInterval)
 	defer ticker.Stop()
 	for {
@@ -115,6 +133,29 @@ func (c *LogCompactor) hasPeers() bool {
 	return len(conf.Voters)+len(conf.Learners) > 1
 }
 
+// retains reports whether a log of this size is kept for those who need it.
+func (c *LogCompactor) retains(size int64) bool {
+	limit := c.maxRetainedBytes
+	catchingUp := c.opts.CatchingUp != nil && c.opts.CatchingUp()
+	if catchingUp {
+		c.heldAt = time.Now()
+	}
+	if time.Since(c.heldAt) < holdGrace {
+		held := int64(MaxHeldLogBytes)
+		if surplus, known := c.opts.Disk.LogSurplus(); known {
+			held = min(held, (surplus+size)/2)
+		}
+		limit = max(limit, held)
+	}
+	limit = c.limit(limit, MaxCatchUpLogBytes)
+	if catchingUp && size > limit && !c.warned {
+		c.opts.Logger.Warn("the raft log has reached the limit for members that are catching up, so such a member may have to fetch another snapshot: "+
+			"free disk space here, lower the write rate, or give that member a faster disk or network", "log-bytes", size, "limit", limit)
+	}
+	c.warned = catchingUp && (c.warned || size > limit)
+	return size <= limit
+}
+
 // compact truncates the log as far as possible, and reports whether a flush of the engine would allow more.
 func (c *LogCompactor) compact() (unflushed bool, err error) {
 	durable, err := c.opts.Machine.DurableApplied()
@@ -125,7 +166,7 @@ func (c *LogCompactor) compact() (unflushed bool, err error) {
 	if size <= c.limit(MaxCatchUpLogBytes, shortLogBytes) && c.hasPeers() {
 		to -= min(to, c.opts.CatchUp)
 	}
-	if size <= c.limit(c.maxRetainedBytes, MaxCatchUpLogBytes) {
+	if c.retains(size) {
 		to = min(to, c.opts.Followers.CompactableIndex())
 		for _, b := range c.opts.Backups {
 			to = min(to, b.CompactableIndex())

@@ -160,12 +160,13 @@ func (p *process) source(least uint64) *process {
 	return leader
 }
 
-// reportTransfer lets this member and the leader keep the log after an entry.
+// reportTransfer lets this member and all voters keep the log after an entry.
 func (p *process) reportTransfer(index uint64) {
 	p.core.ReportSnapshotTransfer(p.now(), p.member.id, index)
-	if p.links[p.view.Leader] != nil {
-		if leader := p.sim.byID[p.view.Leader].process; leader != nil && !leader.paused {
-			leader.core.ReportSnapshotTransfer(leader.now(), p.member.id, index)
+	for _, m := range p.sim.members {
+		known, ok := p.machine.Members().Get(membership.ID(m.id))
+		if voter := m.process; ok && !known.Learner && p.links[m.id] != nil && voter != nil && !voter.paused {
+			voter.core.ReportSnapshotTransfer(voter.now(), p.member.id, index)
 		}
 	}
 }
