@@ -142,7 +142,7 @@ func (d *data) fetch(ctx context.Context, w fetchRequest) error {
 	ended := d.reportTransferProgress(progress)
 	_, err := snaptransfer.Fetch(ctx, d.peers.client, w.sources, snaptransfer.FetchOptions{
 		FS: d.env.FS, Dir: d.stateDir(), Cluster: w.cluster, Local: w.local, Log: w.log, MinIndex: w.minIndex,
-		RowBytes: maxRowBytes(d.config), Progress: progress, Logger: d.env.Log,
+		Files: true, RowBytes: maxRowBytes(d.config), Progress: progress, Logger: d.env.Log,
 	})
 	ended(err)
 	return err

@@ -9,6 +9,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/keelson-db/keelson/internal/config"
+	"github.com/keelson-db/keelson/internal/storage"
 	"github.com/keelson-db/keelson/internal/storage/datadir"
 )
 
@@ -33,6 +34,7 @@ type copyFinder struct {
 func findCopies(disk vfs.FS, c *config.Config) ([]string, error) {
 	d := datadir.Dir{FS: disk, Path: c.DataDir, WALDir: c.WALDir}
 	f := &copyFinder{disk: disk, log: datadir.RealPath(d.LogDir()), visited: []string{datadir.RealPath(d.StateDir())}}
+	f.visited = append(f.visited, datadir.RealPath(storage.CheckpointsDir(d.StateDir()))) // a purge waits for those with its versions
 	f.inUse = []string{f.log, datadir.RealPath(d.StateDir())}
 	if file, ok := strings.CutPrefix(c.Datastore, "sqlite:"); ok {
 		f.inUse = append(f.inUse, datadir.RealPath(file))

@@ -21,6 +21,7 @@ func (e *Env) guardDisk(c *config.Config) {
 		FS: e.plainFS, StateDir: dir.StateDir(), WALDir: c.WALDir, Logger: e.Log,
 		Temporary: []string{
 			storage.ScratchPrefix(dir.FS, dir.StateDir()), storage.SnapshotBuildDir(dir.StateDir()), dir.File(datadir.BackupVerifyDir),
+			storage.CheckpointPrefix(dir.FS, dir.StateDir()),
 		},
 	})
 	e.FS = e.space.FS()

@@ -107,7 +107,7 @@ func (ms *members) connect(s *Server) {
 	ms.peers.enableReverseDial(ms.dialReverse)
 	ms.transfers = snaptransfer.NewServer(machine, snaptransfer.Options{
 		Cluster: machine.Members().ClusterID(), BytesPerSecond: int64(c.SnapshotRate), OnStart: ms.countTransfer, Log: ms.log,
-		OnDelivered: ms.holds.Delivered,
+		OnDelivered: ms.holds.Delivered, Engine: ms.data.engine,
 	})
 	mux := http.NewServeMux()
 	mux.Handle(snaptransfer.Path, ms.prepareTransfer(ms.transfers))

@@ -17,10 +17,12 @@ const TransferFormat = format
 // ErrInvalidTransfer is returned (wrapped) for rows that do not belong to a transferred state.
 var ErrInvalidTransfer = errors.New("these rows are not a complete state")
 
-// isMemberLocal reports whether a row belongs to one member and is not transferred: the member's identity, the ID of
-// its log, the result of a failed consistency check, and the purges that its files have had.
+// memberLocal are the meta rows that belong to one member: its identity, the ID of its log, the result of a failed consistency
+// check, and the purges that its files have had.
+var memberLocal = [...]string{storage.MetaCluster, storage.MetaLog, storage.MetaDiverged, storage.MetaPurged}
+
 func isMemberLocal(key []byte) bool {
-	for _, name := range [...]string{storage.MetaCluster, storage.MetaLog, storage.MetaDiverged, storage.MetaPurged} {
+	for _, name := range memberLocal {
 		var space [16]byte
 		if bytes.Equal(key, storage.MetaKey(space[:0], name)) {
 			return true
@@ -66,17 +68,25 @@ func (b *Builder) Finish(local membership.ID, cluster, log uint64) (Position, er
 	if err := b.loader.Finish(); err != nil {
 		return Position{}, fmt.Errorf("finish building the state: %w", err)
 	}
-	batch := b.engine.NewBatch()
+	return Adopt(b.engine, local, cluster, log)
+}
+
+// Adopt is Builder.Finish for an engine that holds a copy of another member's state.
+func Adopt(e *storage.Engine, local membership.ID, cluster, log uint64) (Position, error) {
+	batch := e.NewBatch()
 	defer batch.Close()
+	for _, name := range memberLocal {
+		batch.Delete(storage.MetaKey(nil, name))
+	}
 	membership.WriteInitial(batch, cluster, local, nil)
 	batch.Set(storage.MetaKey(nil, storage.MetaLog), binary.BigEndian.AppendUint64(nil, log))
-	if err := b.engine.Commit(batch); err != nil {
+	if err := e.Commit(batch); err != nil {
 		return Position{}, fmt.Errorf("finish building the state: %w", err)
 	}
-	if err := b.engine.Flush(); err != nil {
+	if err := e.Flush(); err != nil {
 		return Position{}, fmt.Errorf("finish building the state: %w", err)
 	}
-	v, err := OpenView(b.engine)
+	v, err := OpenView(e)
 	if err != nil {
 		return Position{}, fmt.Errorf("finish building the state: %w: %w", ErrInvalidTransfer, err)
 	}

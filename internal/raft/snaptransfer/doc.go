@@ -2,13 +2,14 @@
 // on the peer port.
 //
 // A member fetches a snapshot if it is new, or if the other members' logs no longer have the entries that it
-// needs. It requests the rows of the state, as of one applied index, from an up-to-date member and writes
-// them into a directory beside its own state. The complete and durable snapshot replaces the state at the
+// needs. It requests the state, as of one applied index, from an up-to-date member and writes
+// it into a directory beside its own state. The complete and durable snapshot replaces the state at the
 // next start (storage.InstallSnapshot). Raft is not involved.
 //
 // # Protocol
 //
 //	GET /snapshot?min=I              a new snapshot, in which at least log entry I is applied
+//	GET /snapshot?min=I&files=F      the same, preferably as files of storage.FileFormat F
 //	GET /snapshot?id=V&frame=N       snapshot V after its first N frames
 //	DELETE /snapshot?id=V&frame=N    snapshot V is not needed any more; N frames were received
 //
@@ -17,6 +18,15 @@
 // longer keeps the snapshot, so that the transfer must start again; 412 if the cluster IDs differ; 503 with
 // Retry-After if the client should retry later. Response headers contain the snapshot's ID, its position in
 // the log and its approximate size.
+//
+// A source whose data has diverged responds with 409.
+//
+// X-Keelson-Copy-Version says what the frames hold. In version 1 it is the rows of the state. In version 2 it is the
+// files of a checkpoint of the source's engine (storage.Pieces), which are compressed already and cost the source no
+// work on each row. Each side encrypts its files with its own keys; in between they are protected like all traffic of peers. The
+// receiver reads every row of them, and then replaces the rows that belong to one member (state.Adopt). A source announces a
+// checkpoint with the status 102. It sends rows instead if it does not know the parameter or has another format, if its
+// disk is short of space, or if most of its files' content is deleted.
 //
 // # Goroutines
 //

@@ -29,6 +29,8 @@ const (
 	// responseTimeout is the time limit for the headers of a response. A member that is suspended or has lost its
 	// state accepts connections but does not respond.
 	responseTimeout = 5 * time.Second
+	// checkpointTimeout takes its place once the source has said that it prepares its files.
+	checkpointTimeout = 2 * time.Minute
 	// DefaultRowBytes is the default of FetchOptions.RowBytes (bytes).
 	DefaultRowBytes = 64 << 20
 	// reportInterval is the time between two log lines about the progress.
@@ -47,7 +49,8 @@ type FetchOptions struct {
 	Log      uint64        // ID of the member's raft log
 	MinIndex uint64        // the minimum applied index of the snapshot
 
-	RowBytes int // maximum size of a row (bytes); 0 selects DefaultRowBytes
+	Files    bool // accept the files of the source's engine instead of its rows
+	RowBytes int  // maximum size of a row (bytes); 0 selects DefaultRowBytes
 	Progress *Progress
 	Logger   *slog.Logger // nil discards the log
 
@@ -91,6 +94,10 @@ func Fetch(ctx context.Context, client *http.Client, sources []string, o FetchOp
 		foreign := 0
 		for _, source := range sources {
 			p, err := fetchFrom(ctx, client, source, o)
+			if o.Files && errors.Is(err, storage.ErrDiskSpace) {
+				o.Files = false // the rows need less, because they include no deleted data
+				p, err = fetchFrom(ctx, client, source, o)
+			}
 			if err == nil {
 				return p, nil
 			}
@@ -138,10 +145,11 @@ func fetchFrom(ctx context.Context, client *http.Client, source string, o FetchO
 			return state.Position{}, context.Cause(ctx)
 		}
 	}
+	t.releaseSource(ctx) // checking the files takes a while
 	p, err := t.finish()
 	if err != nil {
 		return state.Position{}, err
 	}
-	o.Logger.Info("fetched a snapshot of the state", "from", source, "rows", t.received.rows, "bytes", t.received.bytes, "index", p.Index)
+	o.Logger.Info("fetched a snapshot of the state", "from", source, "files", t.info.files, "rows", t.received.rows, "bytes", t.received.bytes, "index", p.Index)
 	return p, nil
 }

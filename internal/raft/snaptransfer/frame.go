@@ -28,6 +28,10 @@ const (
 const (
 	// streamVersion is the version of this format. Both members must use the same version.
 	streamVersion = 1
+	// filesVersion is the version of a stream whose rows are pieces of files: see storage.Pieces.
+	filesVersion = 2
+	// s2Literal begins a literal of S2 whose length less one follows in four bytes.
+	s2Literal = 63 << 2
 	// defaultFrameBytes is the uncompressed length at which a frame is complete (bytes). Compressing it takes about a
 	// quarter of a millisecond without yielding the processor.
 	defaultFrameBytes = 128 << 10
@@ -110,6 +114,14 @@ func (p *frameEncoder) encode(raw []byte) []byte {
 	return fillFrameHeader(p.out[:frameHeaderBytes+len(packed)], len(raw))
 }
 
+// encodeVerbatim is encode for a payload that is compressed already. Its block is one literal.
+func (p *frameEncoder) encodeVerbatim(raw []byte) []byte {
+	b := binary.AppendUvarint(append(p.out[:0], make([]byte, frameHeaderBytes)...), uint64(len(raw)))
+	b = binary.LittleEndian.AppendUint32(append(b, s2Literal), uint32(len(raw)-1))
+	p.out = append(b, raw...)
+	return fillFrameHeader(p.out, len(raw))
+}
+
 // encodeTrailer encodes the last frame.
 func (p *frameEncoder) encodeTrailer(t totals) []byte {
 	b := append(p.out[:0], make([]byte, frameHeaderBytes)...)
@@ -148,7 +160,7 @@ func (r *frameDecoder) next(from io.Reader) (raw []byte, end *totals, err error)
 		return nil, nil, fmt.Errorf("%w: %w", errRetryable, err)
 	}
 	length, unpacked := int(binary.LittleEndian.Uint32(r.head[:])), int(binary.LittleEndian.Uint32(r.head[8:]))
-	if unpacked > r.limit || length > max(s2.MaxEncodedLen(unpacked), trailerBytes) {
+	if unpacked > r.limit || length > max(s2.MaxEncodedLen(unpacked), trailerBytes, unpacked+maxUvarint) {
 		// The header may be damaged, so another attempt is worthwhile.
 		return nil, nil, fmt.Errorf("%w: it has %d bytes, or %d uncompressed, and the limit is %d", errRetryable, length, unpacked, r.limit)
 	}

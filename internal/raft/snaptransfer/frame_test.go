@@ -132,7 +132,7 @@ func TestFetchRefusesInvalidFramesAndHeaders(t *testing.T) {
 	for header, c := range map[string]struct{ value, want string }{
 		headerID: {"", "it has no ID"}, headerIndex: {"8", "its snapshot has log entry 8 applied, but 9 is required"}, headerTerm: {"x", "invalid snapshot"},
 		headerBytes: {"-1", "invalid snapshot"}, headerDisk: {"18446744073709551615", "invalid snapshot"},
-		headerStream: {"2", "its snapshots have version 2"}, headerLevel: {"9999", "its cluster has feature level 9999"}, headerFormat: {"9", "its state has format 9"},
+		headerStream: {"3", "its snapshots have version 3"}, headerLevel: {"9999", "its cluster has feature level 9999"}, headerFormat: {"9", "its state has format 9"},
 	} {
 		if err := serve(nil, map[string]string{header: c.value}); err == nil || !strings.Contains(err.Error(), c.want) {
 			t.Errorf("%s %s: %v, want %q", header, c.value, err, c.want)

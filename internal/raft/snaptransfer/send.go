@@ -11,6 +11,7 @@ import (
 
 	"github.com/keelson-db/keelson/internal/state"
 	"github.com/keelson-db/keelson/internal/state/membership"
+	"github.com/keelson-db/keelson/internal/storage"
 )
 
 // ServeHTTP handles the requests to Path.
@@ -42,11 +43,12 @@ type query struct {
 	id       string // ID of the snapshot; empty for a new one
 	frames   uint64 // number of received frames, without the last one
 	minIndex uint64
+	files    uint64 // the storage.FileFormat that the sender accepts; 0 for none
 }
 
 func parseQuery(values url.Values, from string) (q query, err error) {
 	q.id = values.Get("id")
-	for name, n := range map[string]*uint64{"frame": &q.frames, "min": &q.minIndex} {
+	for name, n := range map[string]*uint64{"frame": &q.frames, "min": &q.minIndex, "files": &q.files} {
 		text := values.Get(name)
 		if text == "" {
 			continue
@@ -98,7 +100,11 @@ func (s *Server) serve(w http.ResponseWriter, r *http.Request) (err error) {
 	}
 	var v *snapshot
 	if q.id == "" {
-		v, err = s.createSnapshot(q.from, q.minIndex, stop)
+		files := q.files == storage.FileFormat && s.o.Engine != nil
+		if files {
+			w.WriteHeader(http.StatusProcessing) // a checkpoint may take longer than responseTimeout
+		}
+		v, err = s.createSnapshot(q.from, q.minIndex, files, stop)
 	} else {
 		v, err = s.acquire(ctx, q.id, stop)
 	}
@@ -152,13 +158,17 @@ func (s *Server) send(ctx context.Context, w http.ResponseWriter, out *http.Resp
 func writeHeaders(h http.Header, v *snapshot) {
 	h.Set("Content-Type", "application/octet-stream")
 	h.Set(headerStream, strconv.Itoa(streamVersion))
+	if v.content.files != nil {
+		h.Set(headerStream, strconv.Itoa(filesVersion))
+	}
+	view := v.content.view
 	h.Set(headerFormat, strconv.Itoa(state.TransferFormat))
 	h.Set(headerID, v.id)
-	h.Set(headerIndex, strconv.FormatUint(v.view.Applied.Index, 10))
-	h.Set(headerTerm, strconv.FormatUint(v.view.Applied.Term, 10))
-	h.Set(headerLevel, strconv.FormatUint(uint64(v.view.Level), 10))
-	h.Set(headerBytes, strconv.FormatInt(v.view.Bytes, 10))
-	h.Set(headerDisk, strconv.FormatInt(v.view.DiskBytes, 10))
+	h.Set(headerIndex, strconv.FormatUint(view.Applied.Index, 10))
+	h.Set(headerTerm, strconv.FormatUint(view.Applied.Term, 10))
+	h.Set(headerLevel, strconv.FormatUint(uint64(view.Level), 10))
+	h.Set(headerBytes, strconv.FormatInt(view.Bytes, 10))
+	h.Set(headerDisk, strconv.FormatInt(view.DiskBytes, 10))
 }
 
 // deleteSnapshot closes a snapshot that the member has received, or does not fetch any more.
@@ -169,7 +179,7 @@ func (s *Server) deleteSnapshot(ctx context.Context, q query, stop func()) error
 	}
 	arrived := v.sent && q.frames == v.pos.frames
 	if arrived && s.o.OnDelivered != nil {
-		s.o.OnDelivered(time.Now(), v.to, v.view.Applied.Index)
+		s.o.OnDelivered(time.Now(), v.to, v.content.view.Applied.Index)
 	}
 	err = v.close(arrived)
 	s.unregister(v)

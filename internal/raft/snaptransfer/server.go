@@ -13,6 +13,7 @@ import (
 
 	"github.com/keelson-db/keelson/internal/base/notify"
 	"github.com/keelson-db/keelson/internal/state"
+	"github.com/keelson-db/keelson/internal/storage"
 )
 
 // Path is the URL path of the server.
@@ -50,6 +51,8 @@ const (
 // Options are the settings of a Server.
 type Options struct {
 	Cluster uint64 // requests from other clusters are refused
+	// Engine is the engine of the state. Its files are sent to members that accept them. If it is nil, all get rows.
+	Engine *storage.Engine
 	// BytesPerSecond limits the compressed bytes that are sent per second to all members together. 0 means no
 	// fixed limit: the server sends as fast as it can without delaying puts.
 	BytesPerSecond int64
@@ -183,7 +186,7 @@ func newHTTPError(status int, format string, args ...any) *httpError {
 
 // createSnapshot creates a snapshot of the current state for a member and takes its token for the caller. The function
 // stop interrupts the caller's transfer.
-func (s *Server) createSnapshot(to, least uint64, stop func()) (*snapshot, error) {
+func (s *Server) createSnapshot(to, least uint64, files bool, stop func()) (*snapshot, error) {
 	if at := s.machine.Applied().Index; at < least {
 		return nil, newHTTPError(http.StatusServiceUnavailable, "this member has applied log entry %d, but %d is required", at, least)
 	}
@@ -198,15 +201,15 @@ func (s *Server) createSnapshot(to, least uint64, stop func()) (*snapshot, error
 	if err := s.register(v, stop); err != nil {
 		return nil, err
 	}
-	view, err := s.machine.View()
+	c, err := s.openContent(files)
 	if err != nil {
 		s.unregister(v)
 		return nil, err
 	}
-	v.view, v.onClose = view, s.o.OnStart(to)
+	v.content, v.onClose = c, s.o.OnStart(to)
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	v.index = view.Applied.Index
+	v.index = c.view.Applied.Index
 	return v, nil
 }
 

@@ -5,8 +5,6 @@ import (
 	"fmt"
 	"runtime"
 	"time"
-
-	"github.com/keelson-db/keelson/internal/state"
 )
 
 const (
@@ -36,11 +34,11 @@ type snapshot struct {
 	to uint64 // the member that fetches it
 	// token holds one token. The request that has taken it owns all fields except the last group.
 	token           chan struct{}
-	view            *state.View // nil before the snapshot is created and after it is closed
+	content         *content    // nil before the snapshot is created and after it is closed
 	pos             position    // after the last frame
 	earlier         []position  // earlier positions, oldest first
 	earlierKeyBytes int         // total size of their keys
-	rows            *state.Rows // the current iterator, or nil
+	rows            rowIterator // the current iterator, or nil
 	iteratorBytes   int         // bytes read with it
 	raw             []byte
 	encoder         frameEncoder
@@ -83,7 +81,7 @@ func (v *snapshot) seek(frames uint64) bool {
 // nextFrame returns the next frame and whether it is the last one. The frame is valid until the next call.
 func (v *snapshot) nextFrame(piece int) (frame []byte, last bool, err error) {
 	if v.rows == nil {
-		if v.rows, err = v.view.Rows(v.pos.key); err != nil {
+		if v.rows, err = v.content.rows(v.pos.key, piece); err != nil {
 			return nil, false, err
 		}
 		v.iteratorBytes = 0
@@ -110,6 +108,9 @@ func (v *snapshot) nextFrame(piece int) (frame []byte, last bool, err error) {
 	}
 	next.add(rows, v.raw)
 	v.advance(next)
+	if v.content.files != nil {
+		return v.encoder.encodeVerbatim(v.raw), false, nil
+	}
 	runtime.Gosched()
 	return v.encoder.encode(v.raw), false, nil
 }
@@ -143,10 +144,10 @@ func (v *snapshot) closeIterator() error {
 // close releases the snapshot; arrived says whether the member has received it. The caller has the token.
 func (v *snapshot) close(arrived bool) error {
 	err := v.closeIterator()
-	if v.view != nil {
+	if v.content != nil {
 		v.onClose(arrived)
-		err = errors.Join(err, v.view.Close())
-		v.view = nil
+		err = errors.Join(err, v.content.close())
+		v.content = nil
 	}
 	if err != nil {
 		return fmt.Errorf("close a snapshot of the state: %w", err)

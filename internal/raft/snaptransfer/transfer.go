@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"net/http/httptrace"
+	"net/textproto"
 	"net/url"
 	"strconv"
 	"strings"
@@ -50,7 +52,10 @@ type transfer struct {
 	info          snapshotInfo // empty until the first response
 	received      totals
 	engine        *storage.Engine
-	builder       *state.Builder
+	builder       *state.Builder                // nil if files are received
+	files         *storage.FileCopy             // nil if rows are received
+	add           func(key, value []byte) error // of one of them
+	released      bool                          // the source was told that its snapshot is no longer needed
 	reported      time.Time
 	estimator     catchup.Estimator
 	estimated     time.Time
@@ -62,6 +67,7 @@ type snapshotInfo struct {
 	id          string
 	applied     state.Position
 	bytes, disk int64
+	files       bool
 }
 
 // connect requests the part of the snapshot that is missing, and reads it until the last frame or an error.
@@ -71,7 +77,10 @@ func (t *transfer) connect(ctx context.Context) error {
 	defer cancel(nil)
 	unheard := time.AfterFunc(t.o.responseTimeout, func() { cancel(fmt.Errorf("%w within %v", errNoResponse, t.o.responseTimeout)) })
 	defer unheard.Stop()
-	resp, err := t.request(ctx, http.MethodGet)
+	resp, err := t.request(httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{Got1xxResponse: func(int, textproto.MIMEHeader) error {
+		unheard.Reset(checkpointTimeout)
+		return nil
+	}}), http.MethodGet)
 	unheard.Stop()
 	switch {
 	case errors.Is(context.Cause(ctx), errNoResponse):
@@ -94,7 +103,7 @@ func (t *transfer) connect(ctx context.Context) error {
 		case last != nil:
 			return t.compareTotals(last)
 		}
-		rows, err := eachRow(raw, t.builder.Add)
+		rows, err := eachRow(raw, t.add)
 		if err != nil {
 			return err
 		}
@@ -111,6 +120,9 @@ func (t *transfer) request(ctx context.Context, method string) (*http.Response, 
 	q := url.Values{}
 	if t.info.id == "" {
 		q.Set("min", strconv.FormatUint(t.o.MinIndex, 10))
+		if t.o.Files {
+			q.Set("files", strconv.FormatUint(storage.FileFormat, 10))
+		}
 	} else {
 		q.Set("id", t.info.id)
 		q.Set("frame", strconv.FormatUint(t.received.frames, 10))
@@ -144,6 +156,9 @@ func (t *transfer) checkResponse(resp *http.Response) error {
 		return nil
 	}
 	t.info = offer
+	if offer.files && !t.o.Files {
+		return fmt.Errorf("%w: it has version %d, which was not requested", errInvalidSnapshot, filesVersion)
+	}
 	if offer.applied.Index < t.o.MinIndex {
 		return fmt.Errorf("its snapshot has log entry %d applied, but %d is required", offer.applied.Index, t.o.MinIndex)
 	}
@@ -186,13 +201,14 @@ func parseSnapshotInfo(h http.Header) (o snapshotInfo, err error) {
 	o.applied = state.Position{Index: number(headerIndex, 64), Term: number(headerTerm, 64)}
 	o.bytes, o.disk = int64(number(headerBytes, 63)), int64(number(headerDisk, 63))
 	stream, format, level := number(headerStream, 64), number(headerFormat, 64), number(headerLevel, 64)
+	o.files = stream == filesVersion
 	switch {
 	case err != nil:
 		return o, err
 	case o.id == "":
 		return o, fmt.Errorf("%w: it has no ID", errInvalidSnapshot)
-	case stream != streamVersion:
-		return o, fmt.Errorf("its snapshots have version %d, but this release supports only version %d", stream, streamVersion)
+	case stream != streamVersion && !o.files:
+		return o, fmt.Errorf("its snapshots have version %d, but this release supports only versions up to %d", stream, filesVersion)
 	case level > command.Level:
 		return o, fmt.Errorf("its cluster has feature level %d, but this release supports only level %d: start a release that is as new as that of the other members", level, command.Level)
 	case format != state.TransferFormat:
@@ -201,7 +217,7 @@ func parseSnapshotInfo(h http.Header) (o snapshotInfo, err error) {
 	return o, nil
 }
 
-// prepare checks the free disk space and creates an empty storage engine.
+// prepare checks the free disk space and creates an empty storage engine, or a directory for the files of one.
 func (t *transfer) prepare(disk int64) error {
 	if err := storage.DiscardSnapshot(t.o.FS, t.o.Dir); err != nil {
 		return err
@@ -210,13 +226,21 @@ func (t *transfer) prepare(disk int64) error {
 		return fmt.Errorf("check the disk space for a snapshot of the state: %w", err)
 	}
 	var err error
-	t.engine, err = storage.Open(storage.Options{
-		FS: t.o.FS, Dir: storage.SnapshotBuildDir(t.o.Dir), CacheBytes: engineCacheBytes, MemTableBytes: engineMemTableBytes, Logger: t.o.Logger,
-	})
-	if err != nil {
+	if t.info.files {
+		t.files, err = storage.NewFileCopy(t.o.FS, storage.SnapshotBuildDir(t.o.Dir))
+		t.add = t.files.Add
+		return err
+	}
+	if err := t.openEngine(); err != nil {
 		return err
 	}
 	t.builder, err = state.NewBuilder(t.engine)
+	t.add = t.builder.Add
+	return err
+}
+
+func (t *transfer) openEngine() (err error) {
+	t.engine, err = storage.Open(smallEngine(storage.Options{FS: t.o.FS, Dir: storage.SnapshotBuildDir(t.o.Dir), Logger: t.o.Logger}))
 	return err
 }
 
@@ -242,8 +266,12 @@ func (t *transfer) compareTotals(sent *totals) error {
 }
 
 // finish turns the received rows into a state and makes it available for the next start.
-func (t *transfer) finish() (state.Position, error) {
-	p, err := t.builder.Finish(t.o.Local, t.o.Cluster, t.o.Log)
+func (t *transfer) finish() (p state.Position, err error) {
+	if t.files != nil {
+		p, err = t.adoptFiles()
+	} else {
+		p, err = t.builder.Finish(t.o.Local, t.o.Cluster, t.o.Log)
+	}
 	if err != nil {
 		return p, err
 	}
@@ -257,15 +285,17 @@ func (t *transfer) finish() (state.Position, error) {
 	if err := storage.CompleteSnapshot(t.o.FS, t.o.Dir); err != nil {
 		return p, err
 	}
+	t.files = nil
 	return p, nil
 }
 
 // releaseSource tells the source that the snapshot is no longer needed. If that fails, the source removes it after
 // maxSnapshotIdle.
 func (t *transfer) releaseSource(ctx context.Context) {
-	if t.info.id == "" {
+	if t.info.id == "" || t.released {
 		return
 	}
+	t.released = true
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), releaseTimeout)
 	defer cancel()
 	resp, err := t.request(ctx, http.MethodDelete)
@@ -289,11 +319,13 @@ func (t *transfer) closeEngine() error {
 // close notifies the source and removes an incomplete snapshot.
 func (t *transfer) close(ctx context.Context) error {
 	t.releaseSource(ctx)
-	if t.engine == nil {
-		return nil
-	}
 	var err error
-	if t.builder != nil {
+	switch {
+	case t.files != nil:
+		err = t.files.Close()
+	case t.engine == nil:
+		return nil
+	case t.builder != nil:
 		err = t.builder.Abort()
 	}
 	return errors.Join(err, t.closeEngine(), storage.DiscardSnapshot(t.o.FS, t.o.Dir))
