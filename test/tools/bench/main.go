@@ -160,6 +160,7 @@ func parseFlags(args []string, stderr io.Writer) (settings, error) {
 	flags.IntVar(&set.pairs, "blocks", 0, fmt.Sprintf("`pairs` of blocks per group (default %d, with -quick %d, with -write %d)",
 		usualPairs, quickPairs, headlinePairs))
 	flags.BoolVar(&set.quick, "quick", false, "short blocks and a tenth of the keys, for a first impression")
+	flags.IntVar(&set.joinMB, "join-mb", 1000, "`megabytes` of data in the store that a member joins")
 	flags.StringVar(&set.output, "o", "table", "output `form`: table or json")
 	flags.StringVar(&set.write, "write", "", "measure the headline rows and replace their table in this Markdown `document`")
 	flags.StringVar(&set.profile, "profile", "", "`directory` for processor profiles of the servers and their summaries, by row")

@@ -111,9 +111,10 @@ func groups() []group {
 
 // options are the options of a run.
 type options struct {
-	rows  []string // chosen row IDs or prefixes of IDs; empty means all
-	pairs int
-	quick bool
+	rows   []string // chosen row IDs or prefixes of IDs; empty means all
+	pairs  int
+	quick  bool
+	joinMB int // size of the store in the row "join"
 	// pods and duration are the size of the store and the length of a load in the rows about Kubernetes.
 	pods     int
 	duration time.Duration

@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"regexp"
+	"strconv"
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -13,7 +15,14 @@ import (
 
 // joinLag is the maximum number of entries by which a member that has caught up is behind: the background puts of a
 // tenth of a second.
-const joinLag = backgroundPutRate / 10
+const joinLag = joinPutRate / 10
+
+// joinPutRate is the rate of the background puts (per second), and joinValue the size of the values in the store (bytes),
+// which is that of a pod.
+const (
+	joinPutRate = 2500
+	joinValue   = 6 << 10
+)
 
 // joinTimeout is the timeout for a new member to catch up.
 const joinTimeout = 10 * time.Minute
@@ -28,17 +37,18 @@ const addTimeout = time.Minute
 const newMemberName = "new"
 
 var (
-	caughtUp = metric{name: "time to catch up", unit: "ms"}
-	joinRate = metric{name: "transfer rate", unit: "MB/s", moreIsBetter: true}
-	joinCPU  = metric{name: "server CPU, without puts", unit: "ms"}
+	caughtUp  = metric{name: "time to catch up", unit: "ms"}
+	joinRate  = metric{name: "data rate", unit: "MB/s", moreIsBetter: true}
+	transfers = metric{name: "snapshot transfers", unit: "", noRatio: true}
+	joinCPU   = metric{name: "server CPU, without puts", unit: "ms"}
 )
 
 func joinGroup() group {
 	return group{
 		name: "join", sheet: sheetCluster,
 		rows: []row{{
-			id: "join", title: "learner joins a store of %s keys of 1 KiB, with 1,000 puts/s at the leader",
-			metrics: []metric{joinRate, caughtUp, joinCPU, putP99, putP99Alone, putP99More},
+			id: "join", title: "learner joins a store of 6 KiB values, with 2,500 puts/s at the leader",
+			metrics: []metric{joinRate, transfers, caughtUp, joinCPU, putP99, putP99Alone, putP99More},
 		}},
 		prepare:  prepareJoin,
 		measure:  measureJoin,
@@ -46,8 +56,44 @@ func joinGroup() group {
 	}
 }
 
+// joinSpace returns the keyspace of the store that the member joins.
+func (r *run) joinSpace() keyspace {
+	size := r.joinMB * 1e6 / (keySize + joinValue)
+	if r.quick {
+		size /= 10
+	}
+	return keyspace{prefix: "bench/store/", size: max(size, 1), value: joinValue}
+}
+
+func joinPuts() fixedRateLoad {
+	puts := backgroundPuts()
+	puts.perSecond = joinPutRate
+	return puts
+}
+
+// countTransfers returns how many snapshots the members have begun to send since they started.
+func countTransfers(ctx context.Context, members []*server) (n float64, err error) {
+	for _, s := range members {
+		text, err := s.get(ctx, "/metrics")
+		if err != nil {
+			return 0, err
+		}
+		for _, sample := range transferSample.FindAllSubmatch(text, -1) {
+			count, err := strconv.ParseFloat(string(sample[1]), 64)
+			if err != nil {
+				return 0, err
+			}
+			n += count
+		}
+	}
+	return n, nil
+}
+
+// transferSample matches the samples that count snapshots: sent, failed and on their way.
+var transferSample = regexp.MustCompile(`(?m)^etcd_network_snapshot_send_(?:success|failures|inflights_total)\S* (\S+)$`)
+
 func prepareJoin(ctx context.Context, r *run, p product) (block, error) {
-	return nil, r.fillCluster(ctx, p, "join", r.storeSpace())
+	return nil, r.fillCluster(ctx, p, "join", r.joinSpace())
 }
 
 // fillCluster fills a new cluster, stops it and stores the configurations of its members for the blocks.
@@ -93,7 +139,7 @@ func measureJoin(ctx context.Context, r *run, p product) (block, error) {
 	}
 	var alone measurement
 	for range 2 { // the first is a warm-up
-		alone, err = measureWithLoad(backgroundPuts(), []*server{lead}, c.members, false, func() error {
+		alone, err = measureWithLoad(joinPuts(), []*server{lead}, c.members, false, func() error {
 			pause(ctx, r.longTime())
 			return nil
 		})
@@ -106,7 +152,7 @@ func measureJoin(ctx context.Context, r *run, p product) (block, error) {
 		return nil, err
 	}
 	defer func() { _ = os.RemoveAll(at.dir) }()
-	f, err := joinFigures(ctx, c, lead, at, r.storeSpace(), alone)
+	f, err := joinFigures(ctx, c, lead, at, r.joinSpace(), alone)
 	if err != nil {
 		return nil, err
 	}
@@ -143,7 +189,7 @@ func joinFigures(
 ) (figures, error) {
 	var s *server
 	var took time.Duration
-	with, err := measureWithLoad(backgroundPuts(), []*server{lead}, c.members, false, func() error {
+	with, err := measureWithLoad(joinPuts(), []*server{lead}, c.members, false, func() error {
 		var failed error
 		if s, failed = launch(ctx, lead.product, at); failed == nil {
 			took, failed = awaitCaughtUp(ctx, lead, s)
@@ -164,6 +210,9 @@ func joinFigures(
 		return nil, err
 	}
 	f := backgroundPutFigures(with, alone)
+	if f[transfers.name], err = countTransfers(ctx, c.members); err != nil {
+		return nil, err
+	}
 	f[caughtUp.name] = millis(took)
 	f[joinRate.name] = float64(space.size*(keySize+space.value)) / 1e6 / took.Seconds()
 	f[joinCPU.name] = millis(cpuBeyondPuts(with, alone) + spent)
