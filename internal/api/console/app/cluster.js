@@ -22,12 +22,18 @@ const writes = new Chart("Writes per second", ["puts", "deletes"], perSecond, ch
 const latencies = new Chart("Latency, 99th percentile", ["disk sync", "apply"], latency, chartWindow);
 const space = new Chart("Space", ["data", "files"], bytes, chartWindow);
 
+function lag(catchingUp, behind) {
+  if (!catchingUp) return behind < usualLag ? "up to date" : `${count(behind)} entries behind`;
+  const what = catchingUp.phase === "fetching" ? "fetching a snapshot" : `${count(behind)} entries behind`;
+  return catchingUp.seconds_left ? `${what}, about ${seconds(catchingUp.seconds_left)} left` : what;
+}
+
 function memberRow(m, committed) {
   const role = h("td", {}, m.role === "leader" ? h("span", { class: "badge" }, "leader") : m.role);
   const name = h("th", { scope: "row", title: m.id }, m.name || "not started");
   if (m.error) return h("tr", {}, name, role, h("td", { class: "problem wrap", colspan: "5" }, m.error));
   const behind = Math.max(0, committed - m.applied);
-  return h("tr", {}, name, role, h("td", { class: "right" }, behind < usualLag ? "up to date" : `${count(behind)} entries behind`),
+  return h("tr", {}, name, role, h("td", { class: "right" }, lag(m.catching_up, behind)),
     h("td", { class: "right" }, bytes(m.data_bytes ?? 0)),
     h("td", { class: m.stall_seconds ? "right problem" : "right" }, m.stall_seconds ? `blocked for ${seconds(m.stall_seconds)}` : bytes(m.disk_bytes ?? 0)),
     h("td", {}, m.version), h("td", { class: "mono muted" }, m.id));
