@@ -31,6 +31,9 @@ func (a *Applier) Apply(op command.Op) (state.Result, error) {
 	result, err := a.Machine.Apply(op)
 	took := time.Since(start)
 	a.outcomes[command.KindOf(op)].Observe(took, errors.Join(err, result.Err))
+	if errors.Is(result.Err, state.ErrBaseDiffers) {
+		a.logger.Error("an update was refused", "error", result.Err.Error())
+	}
 	if took >= a.warn {
 		a.metrics.Server.SlowApply.Inc()
 		a.logger.Warn("apply request took too long", "took", took.String(), "expected-duration", a.warn.String(), "request", fmt.Sprintf("%T", op))
@@ -59,7 +62,7 @@ func (a *Applier) RecordCounts() {
 }
 
 // outcomes holds the histograms of apply times by kind of command.
-type outcomes [command.CountQuota + 1]metrics.Outcomes
+type outcomes [command.DeltaUpdate + 1]metrics.Outcomes
 
 func newOutcomes(m *metrics.Set) (a outcomes) {
 	for kind, name := range map[command.Kind]string{
@@ -75,6 +78,7 @@ func newOutcomes(m *metrics.Set) (a outcomes) {
 		command.AnnounceMember: "ClusterMemberAttrSet", command.UpdateMember: "ClusterMemberUpdate", command.SetLevel: "ClusterVersionSet",
 		command.MarkDigest: "DigestMark", command.ReportDigest: "DigestReport", command.RenewLease: "LeaseRenew",
 		command.PurgeHistory: "Purge", command.ReportPurge: "PurgeReport", command.SetQuota: "QuotaSet", command.CountQuota: "QuotaCount",
+		command.DeltaUpdate: "Txn",
 	} {
 		a[kind] = m.Server.ApplyOutcomes(name)
 	}

@@ -45,12 +45,20 @@ type AppliedChange struct {
 	ConfState *raftpb.ConfState
 }
 
-// Apply applies entries to the state machine and makes their changes visible together. own holds the proposals in them whose
+// Apply applies entries to the state machine and makes their changes visible: together, unless their deltas expand to more than
+// MaxApplyBytes. own holds the proposals in them whose
 // results are wanted, in the order of the entries. An error is final: the state can no longer follow the log.
 func Apply(m Machine, entries []*raftpb.Entry, own []*Proposal) (Applied, error) {
 	m.Begin()
 	r := applyRun{Applied: Applied{Results: make([]Result, 0, len(own))}, machine: m, own: own}
 	for _, e := range entries {
+		if r.expanded > MaxApplyBytes {
+			if err := m.Commit(r.Last); err != nil {
+				return Applied{}, fmt.Errorf("apply entry %d: %w", r.Last.Index, err)
+			}
+			m.Begin()
+			r.expanded = 0
+		}
 		if err := r.applyEntry(e); err != nil {
 			return Applied{}, fmt.Errorf("apply entry %d: %w", e.GetIndex(), err)
 		}
@@ -68,6 +76,8 @@ type applyRun struct {
 	Applied
 	machine Machine
 	own     []*Proposal // those that are not applied yet
+	// expanded is the most bytes that the deltas since the last commit can stand for.
+	expanded int
 }
 
 func (r *applyRun) applyEntry(e *raftpb.Entry) error {
@@ -98,6 +108,9 @@ func (r *applyRun) applyCommand(c command.Encoded) error {
 		op = r.own[0].Op
 	} else if op, err = c.Decode(); err != nil {
 		return err
+	}
+	if c.BaseKind() == command.DeltaUpdate {
+		r.expanded += command.MaxExpansion * len(c.Body)
 	}
 	result, err := r.machine.Apply(op)
 	if own && err == nil {

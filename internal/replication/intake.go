@@ -15,6 +15,9 @@ const (
 	MaxPending = 50_000
 	// MaxPendingBytes bounds the encoded proposals that wait for their result, in bytes.
 	MaxPendingBytes = 128 << 20
+	// framingBytes is more than a command needs besides keys and values. A request this close to its limit is encoded whole, so
+	// that the limit applies to what the client sent.
+	framingBytes = 4 << 10
 )
 
 // Proposal is a command or a membership change on its way into the log.
@@ -22,7 +25,7 @@ type Proposal struct {
 	// ID is unique among the proposals of a run. It starts at a random number, so that an entry of an earlier run of
 	// this member that is applied now matches no waiting proposal.
 	ID       uint64
-	Op       command.Op // as passed by the client, so that it need not be decoded again; nil for a membership change
+	Op       command.Op // what Encoded holds, so that it need not be decoded again; nil for a membership change
 	Encoded  []byte     // written by command.AppendEncoded or, for a membership change, EncodeConfChange
 	IsChange bool       // a membership change
 	// RequiredTerm is the only term in which it may be proposed, by this member as the leader; 0 for any term and leader.
@@ -60,6 +63,7 @@ func (in *Intake) Encode(term uint64, op command.Op) (p Proposal, err error) {
 	if !command.Supported(op, in.machine.Level()) {
 		return p, ErrLevelTooLow
 	}
+	op = in.machine.Shrink(op, in.maxRequestBytes-framingBytes)
 	id := in.lastID.Add(1)
 	encoded, err := command.AppendEncoded(nil, command.Command{ID: id, Op: op})
 	if err != nil {

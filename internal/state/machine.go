@@ -45,6 +45,7 @@ type Machine struct {
 	// nextConf is raft's configuration after this group; nil if the group does not change it.
 	nextConf *raftpb.ConfState
 	counts   Counts
+	value    []byte // buffer for the value of an update
 	// nextPurges are the purges after this group.
 	nextPurges *Purges
 	// Times in milliseconds since 1970: that of the present log entry, 0 if it has none, and that of the latest entry
@@ -76,7 +77,7 @@ var ErrKeyNotFound = errors.New("key not found")
 // isCommandError reports whether err is the error of a command, which is the same on every member.
 func isCommandError(err error) bool {
 	for _, v := range [...]error{
-		ErrKeyNotFound, ErrNoSpace, ErrCorrupt, ErrBadHash, quota.ErrExceeded, quota.ErrNotFound, quota.ErrTooMany,
+		ErrKeyNotFound, ErrNoSpace, ErrCorrupt, ErrBadHash, ErrBaseDiffers, quota.ErrExceeded, quota.ErrNotFound, quota.ErrTooMany,
 		mvcc.ErrCompacted, mvcc.ErrFutureRev, lease.ErrNotFound, lease.ErrExists,
 		membership.ErrRemoved, membership.ErrExists, membership.ErrNotFound, membership.ErrNotLearner, membership.ErrPeerURLExists, membership.ErrLastVoter,
 	} {
@@ -195,6 +196,13 @@ func (m *Machine) Apply(op command.Op) (Result, error) {
 
 // applyAs executes a command if no alarm forbids it and its caller has the permissions.
 func (m *Machine) applyAs(by command.Identity, op command.Op) (any, mvcc.Rev, error) {
+	if u, ok := op.(*command.Update); ok {
+		txn, err := m.expand(u)
+		if err != nil {
+			return nil, 0, err
+		}
+		op = txn
+	}
 	if err := m.checkAlarms(op); err != nil {
 		return nil, 0, err
 	}

@@ -28,6 +28,7 @@ func translations() []translation {
 		{mvcc.ErrCompacted, rpctypes.ErrGRPCCompacted},
 		{mvcc.ErrFutureRev, rpctypes.ErrGRPCFutureRev},
 		{state.ErrKeyNotFound, rpctypes.ErrGRPCKeyNotFound},
+		{state.ErrBaseDiffers, status.Error(codes.DataLoss, state.ErrBaseDiffers.Error())},
 		{lease.ErrNotFound, rpctypes.ErrGRPCLeaseNotFound},
 		{lease.ErrExists, rpctypes.ErrGRPCLeaseExist},
 		{replication.ErrTooLarge, rpctypes.ErrGRPCRequestTooLarge},

@@ -29,6 +29,7 @@ var grpcErrorCases = []struct {
 	{mvcc.ErrCompacted, codes.OutOfRange, "etcdserver: mvcc: required revision has been compacted"},
 	{mvcc.ErrFutureRev, codes.OutOfRange, "etcdserver: mvcc: required revision is a future revision"},
 	{state.ErrKeyNotFound, codes.InvalidArgument, "etcdserver: key not found"},
+	{state.ErrBaseDiffers, codes.DataLoss, state.ErrBaseDiffers.Error()},
 	{lease.ErrNotFound, codes.NotFound, "etcdserver: requested lease not found"},
 	{lease.ErrExists, codes.FailedPrecondition, "etcdserver: lease already exists"},
 	{replication.ErrTooLarge, codes.InvalidArgument, "etcdserver: request is too large"},
@@ -119,7 +120,7 @@ func TestErrorsHaveEtcdCodeAndText(t *testing.T) {
 
 // withoutClientError are the errors for which clientv3 has no error of its own.
 var withoutClientError = map[error]bool{
-	errApplyTimeout: true, authn.ErrNoPassword: true, authn.ErrVerifyOnly: true, state.ErrBadHash: true,
+	errApplyTimeout: true, authn.ErrNoPassword: true, authn.ErrVerifyOnly: true, state.ErrBadHash: true, state.ErrBaseDiffers: true,
 	replication.ErrNotProposed: true, replication.ErrCanceled: true,
 	rbac.ErrPermissionNotGiven: true, errPermissionsChanged: true,
 }

@@ -50,6 +50,8 @@ const (
 
 	SetQuota   Kind = 30 // *keelsonpb.SetQuotaRequest
 	CountQuota Kind = 31 // *QuotaCount
+
+	DeltaUpdate Kind = 32 // *Update
 )
 
 // authenticatedFlag is set in the kind of a command whose body starts with the caller's identity.
@@ -181,6 +183,8 @@ func kindOf(op Op) (Kind, error) {
 		return DeleteRange, nil
 	case *pb.TxnRequest:
 		return Txn, nil
+	case *Update:
+		return DeltaUpdate, nil
 	case *pb.CompactionRequest:
 		return Compact, nil
 	case *pb.LeaseGrantRequest:

@@ -120,6 +120,8 @@ func (e Encoded) Decode() (Op, error) {
 		return decodeMessage(e.Body, new(pb.DeleteRangeRequest))
 	case Txn:
 		return decodeMessage(e.Body, new(pb.TxnRequest))
+	case DeltaUpdate:
+		return decodeUpdate(e.Body)
 	case Compact:
 		return decodeMessage(e.Body, new(pb.CompactionRequest))
 	case GrantLease:

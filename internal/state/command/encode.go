@@ -57,8 +57,11 @@ func AppendEncoded(b []byte, c Command) ([]byte, error) {
 	if a, ok := op.(Authenticated); ok {
 		op, identity = a.Op, a.Caller.size()
 	}
-	if put, ok := op.(*pb.PutRequest); ok {
-		b = slices.Grow(b, identity+putSize(put)) // a single allocation for the most frequent command
+	switch op := op.(type) { // a single allocation for the most frequent commands
+	case *pb.PutRequest:
+		b = slices.Grow(b, identity+putSize(op))
+	case *Update:
+		b = slices.Grow(b, identity+op.size())
 	}
 	b = append(b, make([]byte, binary.MaxVarintLen32)...)
 	b = binary.BigEndian.AppendUint64(b, c.ID)
@@ -94,6 +97,8 @@ func appendBody(b []byte, op Op) ([]byte, error) {
 		return appendBody(op.Caller.append(b), op.Op)
 	case *pb.PutRequest:
 		return appendPut(b, op), nil
+	case *Update:
+		return op.append(b), nil
 	case *AuthEnable:
 		return appendString(b, string(op.Key)), nil
 	case *Downgrade:

@@ -9,7 +9,7 @@ package command
 //	3  clusters created from an etcd's data: a user's epoch is derived from the password's hash
 //	4  the time and the author of each write
 //	5  purges of history
-//	6  see docs/internals/formats.md
+//	6  quotas by prefix, updates as deltas, large records apart from their keys
 const Level = 6
 
 // HashedEpochs is the level from which on a user's epoch is derived from the password's hash. Members that

@@ -3,6 +3,7 @@ package sim
 import (
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -140,6 +141,9 @@ func (c *client) key() []byte { return fmt.Appendf(nil, "k%d", c.sim.rand.IntN(c
 func (c *client) value(call *call) []byte {
 	c.values++
 	v := fmt.Sprintf("%s.%d", c.name, c.values)
+	if c.values%3 != 0 {
+		v += strings.Repeat(".", 300) // so that a swap of two such values is replicated as a delta
+	}
 	call.values = append(call.values, v)
 	return []byte(v)
 }

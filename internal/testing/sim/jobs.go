@@ -91,6 +91,7 @@ func (p *process) propose(op command.Op, answered func(*replication.Result, erro
 	if p.machine.Level() >= command.Authors {
 		op = command.Authenticated{Caller: command.Identity{Address: p.member.name}, Op: op}
 	}
+	op = p.machine.Shrink(op, command.MaxEntryBytes)
 	encoded, err := command.AppendEncoded(nil, command.Command{ID: p.lastID, Op: op})
 	p.member.must(err)
 	proposal := &consensus.Proposal{Proposal: replication.Proposal{ID: p.lastID, Op: op, Encoded: encoded, Waiter: answered}}

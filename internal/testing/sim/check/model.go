@@ -9,6 +9,7 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
+	"github.com/keelson-db/keelson/internal/base/delta"
 	"github.com/keelson-db/keelson/internal/state/command"
 	"github.com/keelson-db/keelson/internal/state/lease"
 	"github.com/keelson-db/keelson/internal/state/mvcc"
@@ -119,6 +120,13 @@ func (m *model) apply(op command.Op) (string, error) {
 		return fmt.Sprint("deleted ", n), nil
 	case *pb.TxnRequest:
 		return m.txn(op)
+	case *command.Update:
+		base, _ := m.key(string(op.Key)).at(op.Mod)
+		value, err := delta.Apply(nil, []byte(base.Value), op.Delta, int(op.Length))
+		if err != nil {
+			return "", err
+		}
+		return m.txn(op.Txn(value))
 	case *pb.CompactionRequest:
 		if op.Revision > m.rev {
 			return "", mvcc.ErrFutureRev
