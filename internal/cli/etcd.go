@@ -16,6 +16,7 @@ import (
 
 	"github.com/keelson-db/keelson/internal/base/logging"
 	"github.com/keelson-db/keelson/internal/cli/cmdline"
+	"github.com/keelson-db/keelson/internal/cli/grpcproxy"
 	"github.com/keelson-db/keelson/internal/cli/tcpproxy"
 	"github.com/keelson-db/keelson/internal/config"
 )
@@ -53,15 +54,15 @@ func etcdCommand() *cobra.Command {
 }
 
 func proxyCommand() *cobra.Command {
-	return &cobra.Command{
-		Use:                proxyName,
-		Short:              "Not supported; prints the alternatives",
-		DisableFlagParsing: true,
-		RunE: func(*cobra.Command, []string) error {
-			return errors.New("Keelson has no grpc-proxy: give clients the addresses of all members, or of an \"etcd gateway\", " + //nolint:staticcheck // a name
-				"or run the grpc-proxy of an etcd release, which works in front of Keelson too")
-		},
+	c := &cobra.Command{
+		Use:   proxyName,
+		Short: "Forward gRPC calls to the members of a cluster",
+		Args:  cmdline.RejectUnknownCommand,
+		RunE:  func(c *cobra.Command, _ []string) error { return c.Help() },
 	}
+	c.SetHelpFunc((&cobra.Command{}).HelpFunc())
+	c.AddCommand(grpcproxy.StartCommand())
+	return c
 }
 
 func gatewayCommand() *cobra.Command {

@@ -104,7 +104,8 @@ func TestGatewayErrors(t *testing.T) {
 		"gateway start --retry-delay -1s":                              "must not be negative",
 		"gateway start --listen-addr 127.0.0.1:x":                      "listen for clients",
 		"gateway start --nonsense":                                     "unknown flag",
-		"grpc-proxy start":                                             "etcd gateway",
+		"grpc-proxy start --resolver-prefix p":                         "not supported",
+		"grpc-proxy start --trusted-ca-file ca":                        "need --cert-file",
 		"gateway start --listen-addr 127.0.0.1:0 --endpoints x.test:1": "resolve the endpoint x.test:1",
 	} {
 		var out, errs bytes.Buffer
