@@ -25,6 +25,9 @@ func Level2Release() Release { return Release{"40c7a0f9e4bb25c795f6d0cb525914fb0
 // Level4Release returns the release with feature level 4, which has no tag.
 func Level4Release() Release { return Release{"b2b17ab775b38e7eefc06589b89f43a6f1aa9707", "0.0.4"} }
 
+// Level5Release returns the release with feature level 5, which has no tag.
+func Level5Release() Release { return Release{"c46ceb348816400f598cb83ecd73af55c1a73a62", "0.0.5"} }
+
 // LastRelease returns the path of the server from which an upgrade to the present source starts: the binary in
 // KEELSON_TEST_RELEASE, or a build of the newest release tag before the present commit, or else of Level4Release.
 func LastRelease(t testing.TB) string {

@@ -20,7 +20,20 @@ func TestRollingUpgrade(t *testing.T) {
 	if !onKeelson() {
 		t.Skip("it upgrades Keelson")
 	}
-	before, after := harness.LastRelease(t), harness.Programs(t).Server
+	upgradeFrom(t, harness.LastRelease(t))
+}
+
+func TestRollingUpgradeFromLevel5(t *testing.T) {
+	t.Parallel()
+	if !onKeelson() || !*long {
+		t.Skip("it builds another release of Keelson: run it with -long")
+	}
+	upgradeFrom(t, harness.Level5Release().Server(t))
+}
+
+func upgradeFrom(t *testing.T, before string) {
+	t.Helper()
+	after := harness.Programs(t).Server
 	c := harness.StartCluster(t, harness.ClusterConfig{
 		Args: harness.FastElectionFlags(), Configure: func(_ int, o *harness.Options) { o.Binary = before },
 	})
