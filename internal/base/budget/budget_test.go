@@ -1,0 +1,185 @@
+package budget
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"strings"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+const mib = 1 << 20
+
+// testPool has 32 MiB, a lane of 4 MiB for connections with up to 1 MiB, and a queue of 409.
+func testPool() (*Budget, *Pool) {
+	b := New(NewPlan(512 * mib))
+	return b, b.Requests
+}
+
+func mustAcquire(t *testing.T, p *Pool, c Client, bytes int64) *Share {
+	t.Helper()
+	s, err := p.Acquire(t.Context(), c, bytes)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return s
+}
+
+// grantOrder queues shares behind one that fills the pool, and returns the connections in the order in which they are served.
+func grantOrder(t *testing.T, clients []Client, bytes func(Client) int64) string {
+	t.Helper()
+	_, p := testPool()
+	first := mustAcquire(t, p, Client{User: "first"}, p.capacity)
+	served := make(chan string, len(clients))
+	for _, c := range clients {
+		go func() {
+			s, _ := p.Acquire(t.Context(), c, bytes(c))
+			served <- c.Connection
+			s.Release()
+		}()
+		synctest.Wait()
+	}
+	first.Release()
+	var order strings.Builder
+	for range clients {
+		order.WriteString(<-served)
+	}
+	return order.String()
+}
+
+func TestQueueIsFair(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		a, b, c := Client{User: "x", Connection: "a"}, Client{User: "x", Connection: "b"}, Client{User: "y", Connection: "c"}
+		if got := grantOrder(t, []Client{a, a, b, b, c, c, c}, func(Client) int64 { return 20 * mib }); got != "acbcacb" && got != "acbcbca" && got != "acbccab" {
+			t.Errorf("order = %s, want users in turn, and the connections of one in turn", got)
+		}
+		sizes := func(of Client) int64 { return map[string]int64{"a": 100 * mib, "c": 30 * mib}[of.Connection] }
+		if got := grantOrder(t, []Client{a, a, c, c, c, c, c}, sizes); got != "accccac" {
+			t.Errorf("order = %s, want equal bytes for both", got)
+		}
+	})
+}
+
+func TestModestWorkPassesTheQueue(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		_, p := testPool()
+		hog, other := Client{Connection: "hog"}, Client{Connection: "other"}
+		mustAcquire(t, p, hog, p.capacity)
+		go func() { _, _ = p.Acquire(t.Context(), hog, 2*mib) }()
+		synctest.Wait()
+		if p.TryAcquire(hog, mib) != nil {
+			t.Error("the connection that fills the pool has passed the queue")
+		}
+		s := p.TryAcquire(other, mib/2)
+		if s == nil || !s.TryGrow(mib) || s.TryGrow(2*mib) {
+			t.Error("another connection must get 1 MiB at once, and no more")
+		}
+	})
+}
+
+func TestRefusals(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b, p := testPool()
+		hog := Client{User: "hog", Address: "10.0.0.1"}
+		if _, err := p.Acquire(t.Context(), hog, 257*mib); !errors.Is(err, ErrTooLarge) || !strings.Contains(err.Error(), "--memory-limit (512 MiB)") {
+			t.Errorf("more than half of the limit: %v", err)
+		}
+		mustAcquire(t, p, hog, 256*mib) // larger than the pool, but alone
+		for range p.maxWaiting {
+			go func() { _, _ = p.Acquire(t.Context(), hog, 2*mib) }()
+		}
+		synctest.Wait()
+		if _, err := p.Acquire(t.Context(), hog, 2*mib); !errors.Is(err, ErrBusy) {
+			t.Errorf("full queue: %v", err)
+		}
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		if _, err := p.Acquire(ctx, Client{User: "other"}, 2*mib); !errors.Is(err, context.DeadlineExceeded) {
+			t.Errorf("another user must still get a place in the queue: %v", err)
+		}
+		time.Sleep(2 * HeldBackTime)
+		held := b.Status()[0].HeldBack
+		if len(held) != 1 || held[0].User != "hog" || held[0].Address != "10.0.0.1" || held[0].Refused != 2 || held[0].Waiting != p.maxWaiting {
+			t.Errorf("held back: %+v", held)
+		}
+	})
+}
+
+// fakePeer releases its share when it is dropped.
+type fakePeer struct {
+	share   *Share
+	moves   bool
+	moved   int64
+	dropped chan error
+}
+
+func (p *fakePeer) Progress() (int64, bool) {
+	if p.moves {
+		p.moved++
+	}
+	return p.moved, true
+}
+
+func (p *fakePeer) Drop(reason error) { p.dropped <- reason; p.share.Release() }
+
+func TestStalledClientIsDroppedOnlyForOthers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b, p := testPool()
+		go func() { _ = b.Run(t.Context()) }()
+		stalled, slow := &fakePeer{dropped: make(chan error, 1)}, &fakePeer{moves: true, dropped: make(chan error, 1)}
+		for _, peer := range []*fakePeer{stalled, slow} {
+			peer.share = mustAcquire(t, p, Client{}, 16*mib)
+			peer.share.Watch(peer)
+		}
+		if time.Sleep(time.Hour); len(stalled.dropped) > 0 {
+			t.Fatal("dropped although nobody waits")
+		}
+		mustAcquire(t, p, Client{}, 16*mib)
+		if err := <-stalled.dropped; !errors.Is(err, ErrStalled) || len(slow.dropped) > 0 {
+			t.Errorf("stalled: %v; slow client dropped %d times", err, len(slow.dropped))
+		}
+	})
+}
+
+func TestRandomWorkLeavesNothingBehind(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		_, p := testPool()
+		var all sync.WaitGroup
+		for i := range 50 {
+			all.Go(func() {
+				rng := rand.New(rand.NewPCG(1, uint64(i)))
+				c := Client{User: fmt.Sprint(i % 3), Connection: fmt.Sprint(i % 7)}
+				for range 40 {
+					ctx, cancel := context.WithTimeout(t.Context(), time.Duration(rng.IntN(50))*time.Millisecond)
+					if s, err := p.Acquire(ctx, c, 1<<rng.IntN(24)); err == nil {
+						s.TryGrow(1 << rng.IntN(24))
+						if st := p.status(); st.Used > p.capacity+p.capacity/laneDivisor {
+							t.Errorf("%d bytes are in use", st.Used)
+						}
+						time.Sleep(5 * time.Millisecond)
+						s.Release()
+					}
+					cancel()
+				}
+			})
+		}
+		all.Wait()
+		if p.used != 0 || p.lane != 0 || p.waiting+len(p.owners)+len(p.connections)+len(p.backlogged) != 0 || p.totals.Delayed == 0 {
+			t.Errorf("in the end: %+v", p.status())
+		}
+	})
+}
+
+func TestDefaultLimit(t *testing.T) {
+	for _, c := range []struct{ cgroup, machine, want int64 }{
+		{0, 8192, 4096}, {1024, 8192, 768}, {1 << 20, 8192, 4096}, {32, 8192, 64}, {0, 0, 4096},
+	} {
+		if got := defaultLimit(uint64(c.cgroup*mib), uint64(c.machine*mib)); got != c.want*mib {
+			t.Errorf("%+v: got %d MiB", c, got/mib)
+		}
+	}
+}

@@ -1,0 +1,124 @@
+package budget
+
+import (
+	"maps"
+	"slices"
+	"time"
+)
+
+// shareState says what a share counts for.
+type shareState uint8
+
+const (
+	released shareState = iota
+	queued
+	inPool
+	inLane
+)
+
+// Share is memory that one piece of work may use. It is safe for concurrent use.
+type Share struct {
+	pool    *Pool
+	account *account
+	granted chan struct{} // closed when the share leaves the queue; nil if it never waited
+
+	// The pool's mutex guards these.
+	bytes int64
+	state shareState
+	paid  bool // it comes from Acquire, so it need not queue again to grow
+	peer  Peer
+
+	// Only dropStalled uses these.
+	moved int64
+	since time.Time // when moved was first seen; zero while the server does not wait for the client
+}
+
+// Peer is the client's end of a call.
+type Peer interface {
+	// Progress returns a number that changes whenever the client reads or sends, and whether the server waits for that.
+	Progress() (moved int64, awaited bool)
+	// Drop ends the call, so that its share is released. It does not block.
+	Drop(reason error)
+}
+
+// Watch makes the pool drop the peer if it stalls while others wait. A share keeps its first peer.
+func (s *Share) Watch(peer Peer) {
+	s.pool.mu.Lock()
+	defer s.pool.mu.Unlock()
+	if s.peer == nil && s.state != released {
+		s.peer, s.pool.watched[s] = peer, struct{}{}
+	}
+}
+
+// TryGrow makes the share at least this large if that takes no waiting, and reports whether it is.
+func (s *Share) TryGrow(bytes int64) bool {
+	p := s.pool
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if s.state == released || bytes <= s.bytes {
+		return s.state != released
+	}
+	before := s.bytes
+	p.charge(s, -before)
+	s.bytes = bytes
+	if p.admit(s, p.waiting == 0 || s.paid && s.state == inPool) {
+		return true
+	}
+	s.bytes = before
+	p.charge(s, before)
+	return false
+}
+
+// Resize sets the share to what its work turned out to hold, even if the pool has no room for that.
+func (s *Share) Resize(bytes int64) {
+	p := s.pool
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if s.state != released {
+		p.charge(s, bytes-s.bytes)
+		s.bytes = bytes
+		p.dispatch()
+	}
+}
+
+// Release returns the share to its pool. It does nothing for a nil share or a second time.
+func (s *Share) Release() {
+	if s == nil {
+		return
+	}
+	p := s.pool
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	switch s.state {
+	case released:
+		return
+	case queued:
+		p.unqueue(s)
+	default:
+		p.charge(s, -s.bytes)
+	}
+	p.forget(s)
+	p.dispatch()
+}
+
+// dropStalled drops the peers that have not moved for StallTime, if work waits.
+func (p *Pool) dropStalled() {
+	p.mu.Lock()
+	shares, needed := slices.Collect(maps.Keys(p.watched)), p.waiting > 0
+	p.mu.Unlock()
+	now := time.Now()
+	for _, s := range shares {
+		switch moved, awaited := s.peer.Progress(); {
+		case !awaited:
+			s.since = time.Time{}
+		case moved != s.moved || s.since.IsZero():
+			s.moved, s.since = moved, now
+		case needed && now.Sub(s.since) >= StallTime:
+			p.mu.Lock()
+			delete(p.watched, s)
+			p.count(s.account.key, Counts{Dropped: 1})
+			p.mu.Unlock()
+			s.peer.Drop(p.stalledError())
+		}
+	}
+}
