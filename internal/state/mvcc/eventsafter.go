@@ -2,6 +2,7 @@ package mvcc
 
 import (
 	"fmt"
+	"math"
 )
 
 // EventsAfter appends to buf the events with after < revision <= upTo, in order. It returns whole revisions only
@@ -10,6 +11,11 @@ import (
 // misses nothing. Older events are read from the engine; the error is ErrCompacted if the first requested
 // revision is compacted.
 func (s *Store) EventsAfter(after Rev, max int, buf []*Event) (events []*Event, upTo Rev, err error) {
+	return s.EventsWithin(after, max, math.MaxInt, buf)
+}
+
+// EventsWithin is EventsAfter that also stops after the revision with which the records reach maxBytes.
+func (s *Store) EventsWithin(after Rev, max, maxBytes int, buf []*Event) (events []*Event, upTo Rev, err error) {
 	g := s.pinGeneration() // keeps the GC from removing rows while they are read
 	defer g.release()
 	p := s.pub.Load()
@@ -22,7 +28,10 @@ func (s *Store) EventsAfter(after Rev, max int, buf []*Event) (events []*Event, 
 	// full reports whether to stop before an event of revision next. It never splits a revision.
 	full := func(next Rev) bool {
 		n := len(events)
-		if n-first < max || n == first || events[n-1].Pos.Rev == next {
+		if n > first {
+			maxBytes -= len(events[n-1].KV)
+		}
+		if n-first < max && maxBytes > 0 || n == first || events[n-1].Pos.Rev == next {
 			return false
 		}
 		upTo = events[n-1].Pos.Rev

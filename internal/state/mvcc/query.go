@@ -102,6 +102,8 @@ type RangeResult struct {
 	one    [1][]byte // backing array for the frame of a single record
 	chunks []*chunk
 	pool   *sync.Pool
+
+	allowance *allowance // while the query runs; nil without a limit
 }
 
 // Release returns pooled memory. Calling it is optional; Frames must not be used afterwards.

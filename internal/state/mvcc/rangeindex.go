@@ -20,6 +20,8 @@ type reader struct {
 	compact Rev
 	changes int64 // published.changes at base
 	frozen  bool  // root is published, so its leaves do not change
+
+	allowance *allowance // nil without a limit
 }
 
 // query executes a range query.
@@ -30,7 +32,7 @@ func (r *reader) query(ctx context.Context, q RangeQuery) (*RangeResult, error) 
 	if q.Rev > 0 && q.Rev < r.compact {
 		return nil, ErrCompacted
 	}
-	res := &RangeResult{Rev: r.rev}
+	res := &RangeResult{Rev: r.rev, allowance: r.allowance}
 	sp := spanOf(q.Key, q.End)
 	p := q.plan()
 	now, err := true, error(nil)
@@ -52,6 +54,9 @@ func (r *reader) query(ctx context.Context, q RangeQuery) (*RangeResult, error) 
 		err = r.streamByIndex(ctx, p, sp, res)
 	default:
 		err = r.sortByIndex(ctx, p, sp, res)
+	}
+	if err == nil {
+		err = r.settle(p, sp, res)
 	}
 	if err != nil {
 		res.Release()
@@ -166,6 +171,9 @@ func (r *reader) sortByIndex(ctx context.Context, p plan, sp span, res *RangeRes
 	total := r.root.count(sp)
 	res.Count = int64(total)
 	items := r.collectItems(p, sp, total)
+	if !res.coverScratch(len(items)*sortedItemBytes, 0) {
+		return nil
+	}
 	fetch := r.s.newFetcher(sp, len(items))
 	defer func() {
 		if cerr := fetch.close(); err == nil {
@@ -173,7 +181,7 @@ func (r *reader) sortByIndex(ctx context.Context, p plan, sp span, res *RangeRes
 		}
 	}()
 	if p.order != SortNone {
-		if items, err = sortItems(ctx, p, items, &fetch); err != nil {
+		if items, err = sortItems(ctx, p, items, &fetch, res); err != nil {
 			return err
 		}
 	}
@@ -191,7 +199,9 @@ func (r *reader) sortByIndex(ctx context.Context, p plan, sp span, res *RangeRes
 		} else if err := fetch.add(&f, it); err != nil {
 			return err
 		}
-		res.LastKey = []byte(it.Key)
+		if res.LastKey = []byte(it.Key); !res.covered() {
+			break
+		}
 	}
 	f.endFrame()
 	return nil
@@ -220,8 +230,9 @@ func (r *reader) collectItems(p plan, sp span, total int) []*Item {
 	return items
 }
 
-// sortItems sorts items by the plan's target. Only sorting by value reads records.
-func sortItems(ctx context.Context, p plan, items []*Item, fetch *fetcher) ([]*Item, error) {
+// sortItems sorts items by the plan's target. Only sorting by value reads records; it returns no items if they
+// outgrow the memory of the result.
+func sortItems(ctx context.Context, p plan, items []*Item, fetch *fetcher, res *RangeResult) ([]*Item, error) {
 	if p.Target == ByKey {
 		if p.order == SortDescend {
 			slices.Reverse(items)
@@ -247,7 +258,7 @@ func sortItems(ctx context.Context, p plan, items []*Item, fetch *fetcher) ([]*I
 				return nil, context.Cause(ctx)
 			}
 			kv, err := fetch.record(it)
-			if err != nil {
+			if err != nil || !res.coverScratch(len(kv), 1) {
 				return nil, err
 			}
 			rec, ok := decodeRecord(kv)

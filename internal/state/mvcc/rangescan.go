@@ -73,7 +73,7 @@ func (r *reader) streamByScan(ctx context.Context, p plan, sp span, res *RangeRe
 	f.endFrame()
 	res.LastKey = last
 	res.Count = int64(res.N)
-	if res.More {
+	if res.More && res.covered() {
 		res.Count, err = r.countAtRev(ctx, sp, p.Rev)
 	}
 	return err
@@ -96,6 +96,7 @@ func (r *reader) sortByScan(ctx context.Context, p plan, sp span, res *RangeResu
 		res.Count++
 		if p.matches(rec.create, rec.mod) {
 			rows = append(rows, scannedRecord{key: unsafeString(rec.key), kv: kv, rec: rec})
+			return res.coverScratch(len(kv)+2*sortedItemBytes, 1)
 		}
 		return true
 	})
@@ -105,7 +106,7 @@ func (r *reader) sortByScan(ctx context.Context, p plan, sp span, res *RangeResu
 	if err == nil && cut {
 		res.Count, err = r.countAtRev(ctx, sp, p.Rev)
 	}
-	if err != nil {
+	if err != nil || !res.covered() {
 		return err
 	}
 	sortScannedRecords(p, rows)
@@ -123,7 +124,9 @@ func (r *reader) sortByScan(ctx context.Context, p plan, sp span, res *RangeResu
 		default:
 			f.addRecord(w.kv)
 		}
-		res.LastKey = []byte(w.key)
+		if res.LastKey = []byte(w.key); !res.covered() {
+			break
+		}
 	}
 	f.endFrame()
 	return nil

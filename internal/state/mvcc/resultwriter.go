@@ -115,7 +115,7 @@ func (w *resultWriter) remaining(q *RangeQuery) int64 {
 	return q.MaxBytes - w.res.Bytes
 }
 
-// full reports whether the result has reached the query's limit in bytes.
+// full reports whether the result has reached the query's limit in bytes, or has outgrown its memory.
 func (w *resultWriter) full(q *RangeQuery) bool {
-	return w.remaining(q) <= 0
+	return w.remaining(q) <= 0 || !w.res.covered()
 }

@@ -74,6 +74,8 @@ type View struct {
 	p      *published
 	gen    *generation
 	closed atomic.Bool
+
+	allowance allowance
 }
 
 // View opens a read view of the newest published state. The caller must close it: an open view blocks
@@ -117,6 +119,9 @@ func (v *View) Items(key, end []byte, yield func(*Item) bool) {
 func (v *View) Range(ctx context.Context, q RangeQuery) (*RangeResult, error) {
 	r := reader{s: v.s, root: v.p.root, hist: &v.p.hist, base: v.p.rev, maxRev: v.p.rev, rev: v.p.rev, compact: v.p.compact,
 		changes: v.p.changes, frozen: true}
+	if v.allowance.memory != nil {
+		r.allowance = &v.allowance
+	}
 	return r.query(ctx, q)
 }
 
