@@ -22,6 +22,7 @@ import (
 	"go.opentelemetry.io/otel"
 	"google.golang.org/grpc/grpclog"
 
+	"github.com/keelson-db/keelson/internal/base/budget"
 	"github.com/keelson-db/keelson/internal/base/logging"
 	"github.com/keelson-db/keelson/internal/base/version"
 	"github.com/keelson-db/keelson/internal/cli"
@@ -98,6 +99,9 @@ func serve(ctx context.Context, name string, args []string, joins bool) int {
 	}
 	defer writer.Close()
 	redirectLibraryLogs(log)
+	if os.Getenv("GOMEMLIMIT") == "" {
+		go budget.NewPlan(c.MemoryLimit).LimitRuntime(ctx)
+	}
 
 	var welcome string
 	if name != etcdName && isNew(c.DataDir) && writer.IsInteractive() && logging.IsTerminal(os.Stdout) {

@@ -107,6 +107,8 @@ type Config struct {
 	MaxRequestBytes uint
 	// MaxConcurrentStreams is the maximum number of streams on a client connection.
 	MaxConcurrentStreams uint32
+	// MemoryLimit is the ceiling for the memory of the member in bytes; 0 derives it from the cgroup or the machine.
+	MemoryLimit int64
 	// QuotaBackendBytes is the quota in bytes. It is never 0; a negative value means no limit.
 	QuotaBackendBytes int64
 	// GRPCTransport is TransportKeelson or TransportGRPC.

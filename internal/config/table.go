@@ -224,6 +224,7 @@ func maintenanceOptions(c *Config, raw *rawFlags) []option {
 		{noEffect, unsigned(new(uint)), "bootstrap-defrag-threshold-megabytes", "0", "", "Megabytes of free file space above which etcd defragments at its start.", reasonNoBbolt},
 		{keelsonOnly, boolean(&c.AlarmSelfClear), "alarm-self-clear", "true", "", "Clear a NOSPACE alarm when there is enough space again. With false, an operator has to disarm it.", ""},
 		{keelsonOnly, text(&raw.historyRetention), "history-retention", defaultHistoryRetention, "", "How long this member keeps changes that were compacted, for \"keelson history\" and undo: such as 7d or 12h, 0 for nothing; PREFIX=TIME for the keys with a prefix.", ""},
+		{keelsonOnly, memoryLimit(&c.MemoryLimit), "memory-limit", "0", "", "Ceiling for the memory of the member, such as 512MiB. 0 means three quarters of the cgroup's limit, and at most half of the machine's memory.", ""},
 		{keelsonOnly, size(&raw.historyMaxBytes), "history-max-bytes", "1073741824", "", "Size in bytes above which the oldest of these changes are removed before their time.", ""},
 		{keelsonOnly, size(&c.SnapshotRate), "snapshot-rate", "0", "", "Limit for sending the state to another member, in bytes per second; 0 means no limit.", ""},
 		{keelsonOnly, duration(&c.CompareInterval), "compare-interval", "10s", "", "Interval at which the members compare their data; at least 1s, 0 disables it. A member that differs from the majority stops.", ""},

@@ -6,6 +6,7 @@ import (
 
 	"github.com/keelson-db/keelson/internal/api/rpc"
 	"github.com/keelson-db/keelson/internal/backup"
+	"github.com/keelson-db/keelson/internal/base/budget"
 	"github.com/keelson-db/keelson/internal/base/metrics"
 	"github.com/keelson-db/keelson/internal/base/pause"
 	"github.com/keelson-db/keelson/internal/config"
@@ -20,6 +21,7 @@ type base struct {
 	log     *slog.Logger
 	metrics *metrics.Set
 	pauses  *pause.Monitor
+	budget  *budget.Budget
 	ready   chan struct{} // closed when the server serves clients
 }
 

@@ -15,6 +15,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"golang.org/x/sys/unix"
 
+	"github.com/keelson-db/keelson/internal/base/budget"
 	"github.com/keelson-db/keelson/internal/base/logging"
 	"github.com/keelson-db/keelson/internal/config"
 	"github.com/keelson-db/keelson/internal/storage/diskspace"
@@ -42,6 +43,7 @@ type Env struct {
 	// ReportProgress shows the operator a line about the progress of joining a cluster; it may be nil.
 	ReportProgress func(line string)
 
+	memory       budget.Plan        // divides --memory-limit
 	plainFS      vfs.FS             // FS as the caller has set it
 	space        *diskspace.Guard   // guards FS
 	restarted    bool               // an earlier run in the same process has ended

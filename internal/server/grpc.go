@@ -20,11 +20,11 @@ type grpcServer interface {
 }
 
 // newGRPC returns the configured transport. Only gRPC's own server supports tracing.
-func newGRPC(c *config.Config, deps rpc.Deps) grpcServer {
+func newGRPC(c *config.Config, deps rpc.Deps, services *rpc.Services) grpcServer {
 	if c.GRPCTransport == config.TransportGRPC || deps.Stats != nil {
 		return grpc.NewServer(append(rpc.ServerOptions(deps), grpc.Creds(web.Credentials()))...)
 	}
 	o := rpc.TransportOptions(deps)
-	o.Credentials = web.Credentials()
+	o.Credentials, o.Admit = web.Credentials(), services.Admit
 	return grpchttp2.NewServer(o)
 }

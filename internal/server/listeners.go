@@ -146,7 +146,7 @@ func (d *clientListeners) build(s *Server) error {
 			MaxRequestBytes: int(c.MaxRequestBytes), Delegation: s.loopback.delegation,
 			Revision: func() int64 { return int64(s.data.machine.KV().Stats().Rev) },
 		})
-		o.KV = kv
+		o.Gateway, o.KV = s.services.Gate().Handler(o.Gateway, web.IsBidirectional), s.services.Gate().Handler(kv, web.IsBidirectional)
 		if c.EnableConsole {
 			if o.Console, err = console.New(func() bool { return s.data.machine.Auth().View().Enabled() }); err != nil {
 				return err
@@ -162,7 +162,7 @@ func (d *clientListeners) build(s *Server) error {
 		d.httpServer.RegisterOnShutdown(kv.EndWatches)
 	}
 	d.metricsServer = web.NewServer(web.NewMetricsHandler(o), s.log)
-	clients, probes, err := connLimits()
+	clients, probes, err := connLimits(s.budget.Connections())
 	if err != nil {
 		return err
 	}
@@ -181,8 +181,11 @@ func (d *clientListeners) build(s *Server) error {
 
 // connLimits returns the limits for client connections and for connections to the metrics ports; nil if the limit for
 // open files is unknown.
-func connLimits() (clients, probes *web.ConnLimit, err error) {
+func connLimits(byMemory int) (clients, probes *web.ConnLimit, err error) {
 	files, err := divideFileLimit(metrics.DescriptorLimit())
+	if byMemory > 0 && (files.connections == 0 || byMemory < files.connections) {
+		files.connections = byMemory
+	}
 	if err != nil || files.connections == 0 {
 		return nil, nil, err
 	}

@@ -11,6 +11,7 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/test/bufconn"
 
+	"github.com/keelson-db/keelson/internal/api/admission"
 	"github.com/keelson-db/keelson/internal/api/rpc"
 	"github.com/keelson-db/keelson/internal/api/web"
 	"github.com/keelson-db/keelson/internal/base/caller"
@@ -36,11 +37,11 @@ type loopback struct {
 func openLoopback() (*loopback, error) {
 	in := &loopback{listener: bufconn.Listen(loopbackBytes), delegation: caller.NewDelegation()}
 	in.ctx, in.cancel = context.WithCancel(context.Background())
-	conn, err := grpc.NewClient("passthrough:///inside",
+	conn, err := grpc.NewClient("passthrough:///inside", append(admission.DialOptions(),
 		grpc.WithTransportCredentials(insecure.NewCredentials()),
 		grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) { return in.listener.DialContext(ctx) }),
 		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(math.MaxInt32), grpc.MaxCallSendMsgSize(math.MaxInt32)),
-	)
+	)...)
 	if err != nil {
 		return nil, fmt.Errorf("connect to ourselves: %w", err)
 	}

@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/keelson-db/keelson/internal/api/rpc"
+	"github.com/keelson-db/keelson/internal/base/budget"
 	"github.com/keelson-db/keelson/internal/base/envelope"
 	"github.com/keelson-db/keelson/internal/base/logging"
 	"github.com/keelson-db/keelson/internal/base/metrics"
@@ -89,6 +90,7 @@ func Open(ctx context.Context, c *config.Config, env Env) (_ *Server, err error)
 		}
 	}
 	env.guardDisk(c)
+	env.memory = budget.NewPlan(c.MemoryLimit)
 	if env.FS, err = openEncryption(ctx, c, env.FS); err != nil {
 		return nil, fmt.Errorf("--encryption-key: %w", err)
 	}
@@ -96,6 +98,8 @@ func Open(ctx context.Context, c *config.Config, env Env) (_ *Server, err error)
 		base:              &base{config: c, env: env, log: env.Log, metrics: metrics.New(), pauses: pause.NewMonitor(env.Log), ready: make(chan struct{})},
 		unregisterMetrics: func() {},
 	}
+	s.budget = budget.New(env.memory)
+	s.metrics.Add(s.budget.Collectors()...)
 	env.lastTransfer.record(s.metrics.Network.SnapshotReceive)
 	// The sockets are opened first, so that a second server with the same addresses does not touch the data.
 	if s.clients, err = openClientListeners(ctx, c, env); err != nil {
@@ -171,7 +175,7 @@ func (s *Server) leadership() leadership { return leadership{s.replica, s.data.m
 // buildEngine builds the packages of the engine layer except the replica.
 func (s *Server) buildEngine() {
 	kv := s.data.machine.KV()
-	s.hub = watch.New(kv, watch.Options{Seed: s.env.Seed})
+	s.hub = watch.New(kv, watch.Options{Seed: s.env.Seed, QueueBytes: s.budget.WatchQueues()})
 	s.lessor = lessor.New(lessor.Options{
 		Leases: s.data.machine.Leases(), Proposer: s.replica, Leadership: s.leadership(),
 		ElectionTimeout: s.config.ElectionTimeout, RenewedByLog: s.config.Datastore != "", Metrics: s.metrics.Lease, Logger: s.log,
@@ -212,6 +216,7 @@ func (s *Server) buildServices() {
 		KeyFailing:       c.EncryptionKeys.Failing,
 		ExtensiveMetrics: c.MetricsLevel == "extensive",
 		Seed:             s.env.Seed,
+		Budget:           s.budget,
 		Limits: rpc.Limits{
 			MaxTxnOps: int(c.MaxTxnOps), MaxRequestBytes: int(c.MaxRequestBytes), MaxConcurrentStreams: c.MaxConcurrentStreams,
 			KeepAliveInterval: c.GRPCKeepAliveInterval, KeepAliveTimeout: c.GRPCKeepAliveTimeout,
@@ -222,7 +227,7 @@ func (s *Server) buildServices() {
 	}
 	s.backend.wire(s, &deps)
 	s.services = rpc.New(deps)
-	s.grpc = newGRPC(c, deps)
+	s.grpc = newGRPC(c, deps, s.services)
 	s.services.Register(s.grpc)
 	s.loopback.register(s.services, deps)
 	s.observeMetrics()
@@ -397,6 +402,7 @@ func (s *Server) engineGoroutines(ctx context.Context) []func() error {
 	}
 	return append(all, []func() error{
 		bind(s.hub.Run), bind(s.lessor.Run), bind(s.services.Run), bind(s.pauses.Run),
+		bind(s.budget.Run), bind(s.watchIndexSize),
 		bind(s.env.space.Run), bind(s.jobs.reclaimer.Run), bind(s.jobs.reclaimer.RunLimit),
 		bind(s.jobs.revisionGC.Run), bind(s.jobs.quota.Run), bind(s.jobs.compactor.Run),
 		bind(s.jobs.checksumVerifier.Run), bind(s.jobs.levelUpgrader.Run), bind(s.newPurger().Run),

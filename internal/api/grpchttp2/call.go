@@ -23,6 +23,8 @@ type call struct {
 	compressor   encoding.Compressor // nil without compression
 	sendEncoding string              // "" without compression
 
+	large bool // the request has to be admitted; used only by the goroutine that reads
+
 	// The connection's lock guards the fields below.
 
 	in         recvBuffer
@@ -40,6 +42,10 @@ type call struct {
 	nextQueued *call
 	canSend    notify.Wakeup // nil until a sender waits
 	canReceive notify.Wakeup // nil until a receiver waits
+
+	admission admission
+	sentBytes int64  // of all messages
+	writeSeen uint64 // output.writes at the last call of Progress
 
 	requestReceived bool // the request message was received, in a call that has only one
 	stream          stream
@@ -92,6 +98,9 @@ func (k *call) requestReady() bool {
 // sendWindowUpdate returns received bytes to the stream's flow-control window. It reports whether it appended a frame.
 // The lock is held.
 func (k *call) sendWindowUpdate() bool {
+	if k.admission == asking {
+		return false
+	}
 	more := k.in.windowIncrement()
 	if more <= 0 || k.closed || k.conn.out.err != nil {
 		return false

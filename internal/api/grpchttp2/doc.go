@@ -49,7 +49,7 @@
 //
 //   - frames, headers and settings: maxFrameBytes, maxHeaderListBytes, maxContinuations, maxSettings
 //   - messages: Options.MaxRecvBytes and MaxSendBytes
-//   - data that a client may send before it is read: streamWindow, connWindow
+//   - data that a client may send before it is read: streamWindow, connWindow; a larger request waits for Options.Admit
 //   - pending output: maxPendingBytes for senders; reading stops at maxUnwrittenBytes and maxUnwrittenControl, and slows
 //     down at maxWaitingSenders
 //   - calls: Options.MaxConcurrentStreams, maxAbandoned

@@ -2,6 +2,7 @@ package grpchttp2
 
 import (
 	"cmp"
+	"context"
 	"math"
 	"time"
 
@@ -33,6 +34,9 @@ type Options struct {
 	HandshakeTimeout time.Duration
 	// Keepalive sets when a silent client is pinged. Only Time and Timeout are used.
 	Keepalive keepalive.ServerParameters
+	// Admit waits until a call with a single request may receive and decode one of more than maxStartedBytes. Its error
+	// ends the call. If it is nil, no call waits.
+	Admit func(call context.Context, bytes int) error
 }
 
 // withDefaults returns the options with defaults in place of zero values.

@@ -45,6 +45,7 @@ type output struct {
 	starting bool
 	err      error // why nothing can be written any more
 
+	writes           uint64         // writes that have ended
 	pendingControl   int            // control frames appended since the last write began
 	unwrittenControl int            // control frames that are not written yet, including those being written
 	written          sync.Cond      // signalled after each write, and when reading may continue
@@ -214,6 +215,7 @@ func (o *output) takePending() (b []byte, control int) {
 
 // finishWrite records that the frames of takePending were written, or that this has failed.
 func (o *output) finishWrite(b []byte, control int, err error) {
+	o.writes++
 	o.unwrittenControl -= control
 	o.recycle(b)
 	if err != nil {

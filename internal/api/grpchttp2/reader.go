@@ -209,7 +209,7 @@ func (c *conn) readData(head http2.FrameHeader) error {
 // borrowRequest reports whether the next n bytes are the whole request of a call that starts on this goroutine. They can
 // then stay in the read buffer, because the Starter decodes them before it returns.
 func (c *conn) borrowRequest(k *call, n int) bool {
-	if k.method.start == nil || k.started || k.in.size > 0 || k.compressor != nil || n < prefixBytes || n > min(maxStartedBytes, c.in.Buffered()) {
+	if k.method.start == nil || k.large || k.started || k.in.size > 0 || k.compressor != nil || n < prefixBytes || n > min(maxStartedBytes, c.in.Buffered()) {
 		return false
 	}
 	b, _ := c.in.Peek(n)
@@ -304,7 +304,7 @@ func (c *conn) deliver(k *call, data mem.Buffer, took int, ended bool) error {
 	}
 	k.in.put(data, took)
 	k.in.ended = k.in.ended || ended
-	begin := !k.started && k.requestReady()
+	begin := !k.heldBack() && !k.started && k.requestReady()
 	k.started = k.started || begin
 	here := begin && k.startsOnReader()
 	k.sendWindowUpdate()

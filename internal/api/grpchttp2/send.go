@@ -155,6 +155,7 @@ func (k *call) appendData() int {
 	b := appendFrameHeader(c.out.pending, n, http2.FrameData, 0, k.id)
 	c.out.pending = k.sending.appendTo(b, n)
 	k.sendWindow -= int64(n)
+	k.sentBytes += int64(n)
 	c.out.window -= int64(n)
 	return n
 }

@@ -7,7 +7,9 @@ import (
 
 	"google.golang.org/grpc/stats"
 
+	"github.com/keelson-db/keelson/internal/api/admission"
 	"github.com/keelson-db/keelson/internal/api/audit"
+	"github.com/keelson-db/keelson/internal/base/budget"
 	"github.com/keelson-db/keelson/internal/base/caller"
 	"github.com/keelson-db/keelson/internal/base/metrics"
 	"github.com/keelson-db/keelson/internal/base/pause"
@@ -108,6 +110,10 @@ type Deps struct {
 	ClientCertAuth bool
 	// Delegation names callers to the other services that Lock calls on their behalf.
 	Delegation *caller.Delegation
+	// Budget is the memory that clients may use; nil means no limit.
+	Budget *budget.Budget
+	// gate counts calls against Budget. New creates it.
+	gate *admission.Gate
 	// usage records a sample of the calls. New creates it.
 	usage *usageRecorder
 	// Lock implements the lock and election services, as a client of the other services with the caller's

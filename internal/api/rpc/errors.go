@@ -100,6 +100,9 @@ func toGRPCError(err error) error {
 	if _, ok := status.FromError(err); ok { // it has a status already, or is nil
 		return err
 	}
+	if refused := budgetError(err); refused != nil {
+		return refused
+	}
 	for _, t := range translations() {
 		if errors.Is(err, t.ours) {
 			return t.theirs

@@ -27,8 +27,8 @@ func historyMethods(d Deps) serviceMethods {
 		},
 	})
 	return serviceMethods{unary: map[string]unaryMethod{
-		"Versions":    selfAuthorizedMethod(s.Versions),
-		"Changes":     selfAuthorizedMethod(s.Changes),
+		"Versions":    pagedMethod(d.gate, s.Versions),
+		"Changes":     pagedMethod(d.gate, s.Changes),
 		"Undo":        selfAuthorizedMethod(s.Undo),
 		"Purge":       selfAuthorizedMethod(s.Purge),
 		"PurgeStatus": selfAuthorizedMethod(s.PurgeStatus),

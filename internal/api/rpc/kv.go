@@ -2,10 +2,12 @@ package rpc
 
 import (
 	"context"
+	"errors"
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
+	"github.com/keelson-db/keelson/internal/api/admission"
 	"github.com/keelson-db/keelson/internal/api/apicodec"
 	"github.com/keelson-db/keelson/internal/base/metrics"
 	"github.com/keelson-db/keelson/internal/state"
@@ -19,6 +21,7 @@ type kvServer struct {
 	access
 	quotaChecker
 	usage    *usageRecorder
+	gate     *admission.Gate
 	replica  Replica
 	store    *mvcc.Store
 	counts   *metrics.MVCC
@@ -68,7 +71,11 @@ func (s *kvServer) rangeKeys(ctx context.Context, r *pb.RangeRequest) (p plan[ap
 	p.respond = func(_ state.Result, err error) (apicodec.Message, error) {
 		var res *mvcc.RangeResult
 		if err == nil {
-			res, err = s.readFromView(ctx, r, state.Query(r))
+			memory := s.gate.Reading(ctx, 1)
+			if res, err = s.readRange(ctx, r, state.Query(r), memory); errors.Is(err, admission.ErrWouldWait) {
+				return nil, err
+			}
+			memory.KeepUntilSent()
 		}
 		took := time.Since(start)
 		s.rangeTook.Observe(took, err)
@@ -94,12 +101,24 @@ func (s *kvServer) waitReadIndex(ctx context.Context, serializable bool) error {
 	return s.replica.LinearizableReadNotify(ctx)
 }
 
+// readRange reads a range as soon as there is memory for it.
+func (s *kvServer) readRange(ctx context.Context, r *pb.RangeRequest, q mvcc.RangeQuery, memory *admission.Reading) (res *mvcc.RangeResult, err error) {
+	err = memory.Read(mayWait(ctx), func() (err error) {
+		res, err = s.readFromView(ctx, r, q, memory)
+		return err
+	})
+	if !errors.Is(err, admission.ErrWouldWait) {
+		s.counts.Ranges.Inc()
+	}
+	return res, err
+}
+
 // readFromView reads a range from a new read view. The caller is authorized after the view is pinned.
-func (s *kvServer) readFromView(ctx context.Context, r *pb.RangeRequest, q mvcc.RangeQuery) (*mvcc.RangeResult, error) {
-	s.counts.Ranges.Inc()
+func (s *kvServer) readFromView(ctx context.Context, r *pb.RangeRequest, q mvcc.RangeQuery, memory *admission.Reading) (*mvcc.RangeResult, error) {
 	start := time.Now()
 	view := s.store.View()
 	defer view.Close()
+	memory.Limit(view)
 	if err := s.authorizeRead(ctx, r); err != nil {
 		return nil, err
 	}
@@ -108,7 +127,9 @@ func (s *kvServer) readFromView(ctx context.Context, r *pb.RangeRequest, q mvcc.
 	if quickRange(r) {
 		s.pace.record(took, s.store.SlowReads())
 	}
-	s.viewReadTook.Observe(took, err)
+	if _, again := errors.AsType[*mvcc.OutgrownError](err); !again {
+		s.viewReadTook.Observe(took, err)
+	}
 	traceStep(ctx, stepRead, took)
 	return res, err
 }
@@ -144,7 +165,16 @@ func (s *kvServer) txn(ctx context.Context, r *pb.TxnRequest) (p plan[*pb.TxnRes
 	p = plan[*pb.TxnResponse]{replica: s.replica, readIndex: s.needsReadIndex(serializable(r))}
 	p.respond = func(_ state.Result, err error) (out *pb.TxnResponse, _ error) {
 		if err = nothingProposedError(err); err == nil {
-			out, err = s.readTxn(ctx, r)
+			memory := s.gate.Reading(ctx, txnCopies)
+			err = notExecutedError(memory.Read(mayWait(ctx), func() (err error) {
+				out, err = s.readTxn(ctx, r, memory)
+				return err
+			}))
+			if errors.Is(err, admission.ErrWouldWait) {
+				return nil, err
+			}
+			memory.KeepUntilSent()
+			s.counts.Txns.Inc()
 		}
 		took := time.Since(start)
 		s.readTxnTook.Observe(took, err)
@@ -155,12 +185,12 @@ func (s *kvServer) txn(ctx context.Context, r *pb.TxnRequest) (p plan[*pb.TxnRes
 }
 
 // readTxn executes a read-only transaction without writing to the log.
-func (s *kvServer) readTxn(ctx context.Context, r *pb.TxnRequest) (*pb.TxnResponse, error) {
-	s.counts.Txns.Inc()
+func (s *kvServer) readTxn(ctx context.Context, r *pb.TxnRequest, memory *admission.Reading) (*pb.TxnResponse, error) {
 	start := time.Now()
 	defer func() { traceStep(ctx, stepRead, time.Since(start)) }()
 	view := s.store.View()
 	defer view.Close()
+	memory.Limit(view)
 	if err := s.authorizeRead(ctx, r); err != nil {
 		return nil, err
 	}

@@ -2,7 +2,9 @@ package rpc
 
 import (
 	"context"
+	"errors"
 
+	"github.com/keelson-db/keelson/internal/api/admission"
 	"github.com/keelson-db/keelson/internal/api/grpchttp2"
 	"github.com/keelson-db/keelson/internal/replication"
 	"github.com/keelson-db/keelson/internal/state"
@@ -97,8 +99,17 @@ func (c *plannedCall[In, Out]) Done(result state.Result, err error) {
 	}
 }
 
-// reply makes the response and ends the call.
-func (c *plannedCall[In, Out]) reply() { c.call.Reply(c.end(c.plan.respond(c.result, c.err))) }
+// reply makes the response and ends the call. A quick read that has to wait for memory starts again on its own goroutine.
+func (c *plannedCall[In, Out]) reply() {
+	c.sharesGoroutine = !c.slow
+	out, err := c.plan.respond(c.result, c.err)
+	if errors.Is(err, admission.ErrWouldWait) {
+		c.slow = true
+		c.call.Handoff(replyTask[In, Out]{c})
+		return
+	}
+	c.call.Reply(c.end(out, err))
+}
 
 // The steps of a call as grpchttp2.Tasks. Unlike method values, they need no allocation.
 type (

@@ -6,6 +6,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/grpc"
 
+	"github.com/keelson-db/keelson/internal/api/admission"
 	"github.com/keelson-db/keelson/internal/api/apicodec"
 	"github.com/keelson-db/keelson/internal/state"
 	"github.com/keelson-db/keelson/internal/state/mvcc"
@@ -30,19 +31,22 @@ func (s *kvServer) rangeStream(stream grpc.ServerStream) error {
 		return err
 	}
 	q := state.Query(r)
+	memory := s.gate.Reading(ctx, 1)
+	defer memory.Release()
 	if q.Pageable() {
-		return s.sendChunks(ctx, stream, r, q)
+		return s.sendChunks(ctx, stream, r, q, memory)
 	}
-	return s.sendSorted(ctx, stream, r, q)
+	return s.sendSorted(ctx, stream, r, q, memory)
 }
 
 // sendSorted answers a query that sorts or filters. Its first record may be the last key of the range, so it
 // reads the whole range before it sends the first message. A message holds about maxBytes of records.
-func (s *kvServer) sendSorted(ctx context.Context, stream grpc.ServerStream, r *pb.RangeRequest, q mvcc.RangeQuery) error {
-	res, err := s.readFromView(ctx, r, q)
+func (s *kvServer) sendSorted(ctx context.Context, stream grpc.ServerStream, r *pb.RangeRequest, q mvcc.RangeQuery, memory *admission.Reading) error {
+	res, err := s.readRange(ctx, r, q, memory)
 	if err != nil {
 		return err
 	}
+	memory.Sending()
 	for frames := res.Frames; ; {
 		n, size := 0, 0
 		for n < len(frames) && size < s.maxBytes {
@@ -74,7 +78,7 @@ func (s *kvServer) sendChunk(ctx context.Context, stream grpc.ServerStream, r *p
 // delay compaction: if the revision is compacted, the stream ends with ErrCompacted, as in etcd. While chunks
 // are small, the number of keys in one grows; its bytes are always limited. Each chunk authorizes the caller
 // for the whole range again, so revoking the permission ends the stream.
-func (s *kvServer) sendChunks(ctx context.Context, stream grpc.ServerStream, r *pb.RangeRequest, q mvcc.RangeQuery) error {
+func (s *kvServer) sendChunks(ctx context.Context, stream grpc.ServerStream, r *pb.RangeRequest, q mvcc.RangeQuery, memory *admission.Reading) error {
 	limit := r.Limit
 	q.MaxBytes = int64(s.maxBytes)
 	var first *mvcc.RangeResult // its revision and count are those of the whole stream
@@ -84,10 +88,11 @@ func (s *kvServer) sendChunks(ctx context.Context, stream grpc.ServerStream, r *
 		if limit > 0 {
 			q.Limit = min(keys, left)
 		}
-		res, err := s.readFromView(ctx, r, q)
+		res, err := s.readRange(ctx, r, q, memory)
 		if err != nil {
 			return err
 		}
+		memory.Sending()
 		if first == nil {
 			first = &mvcc.RangeResult{Rev: res.Rev, Count: res.Count}
 			if q.Rev <= 0 {
@@ -109,6 +114,7 @@ func (s *kvServer) sendChunks(ctx context.Context, stream grpc.ServerStream, r *
 		if err := s.sendChunk(ctx, stream, r, m); err != nil || last {
 			return err
 		}
+		memory.Release()
 		q.Key = next
 	}
 }

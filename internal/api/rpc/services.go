@@ -13,6 +13,7 @@ import (
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 	"google.golang.org/grpc/status"
 
+	"github.com/keelson-db/keelson/internal/api/admission"
 	"github.com/keelson-db/keelson/internal/api/audit"
 	"github.com/keelson-db/keelson/internal/api/grpchttp2"
 	"github.com/keelson-db/keelson/internal/base/metrics"
@@ -35,6 +36,7 @@ type Services struct {
 	descs       []*grpc.ServiceDesc
 	starters    map[string]grpchttp2.Starter // by full name of the method
 	access      access
+	gate        *admission.Gate
 }
 
 // serviceMethods holds the implemented methods of one service, by name.
@@ -47,6 +49,7 @@ type serviceMethods struct {
 func New(d Deps) *Services {
 	leader := func() uint64 { return d.Replica.Status().Leader }
 	d.usage = newUsageRecorder(d)
+	d.gate = admission.New(d.Budget, d.usage.client)
 	s := &Services{
 		interceptor: &interceptor{
 			metrics: d.Metrics, log: d.Log, slowThreshold: d.WarningUnaryRequestDuration,
@@ -54,7 +57,7 @@ func New(d Deps) *Services {
 			usage: d.usage, pauses: d.Pauses,
 		},
 		health: health.NewServer(), users: d.Machine.Auth(), hub: d.Hub, starters: map[string]grpchttp2.Starter{},
-		access: d.access(),
+		access: d.access(), gate: d.gate,
 	}
 	if d.AuditHandler != nil {
 		s.interceptor.audit = audit.New(audit.Options{Policy: d.AuditPolicy, Handler: d.AuditHandler, User: s.User, Authorize: s.Authorize})
@@ -191,7 +194,7 @@ func (d Deps) headers() headers {
 
 func kvMethods(d Deps) serviceMethods {
 	kv := &kvServer{
-		usage:   d.usage,
+		usage: d.usage, gate: d.gate,
 		headers: d.headers(), access: d.access(), quotaChecker: quotaChecker{d.Quota},
 		replica: d.Replica, store: d.Machine.KV(), counts: d.Metrics.MVCC,
 		maxOps: d.MaxTxnOps, maxBytes: d.MaxRequestBytes,
@@ -217,7 +220,7 @@ func kvMethods(d Deps) serviceMethods {
 
 func watchMethods(d Deps) serviceMethods {
 	w := &watchServer{
-		client:  d.usage.client,
+		client: d.usage.client, gate: d.gate,
 		headers: d.headers(), access: d.access(), hub: d.Hub,
 		progressInterval: d.WatchProgressNotifyInterval,
 		fragmentBytes:    d.MaxRequestBytes + grpcOverheadBytes,

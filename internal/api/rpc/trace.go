@@ -33,6 +33,8 @@ func (s step) String() string {
 type requestTrace struct {
 	context.Context
 	durations [steps]time.Duration
+	// sharesGoroutine is set while the method runs on a goroutine that serves other calls too.
+	sharesGoroutine bool
 }
 
 // traceStep records the duration of a step.

@@ -14,6 +14,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/keelson-db/keelson/internal/api/admission"
 	"github.com/keelson-db/keelson/internal/api/apicodec"
 	"github.com/keelson-db/keelson/internal/api/grpchttp2"
 	"github.com/keelson-db/keelson/internal/base/metrics"
@@ -29,6 +30,7 @@ type watchServer struct {
 	headers
 	access
 	hub              *watch.Hub
+	gate             *admission.Gate
 	client           func(context.Context) meter.Client // returns the sender of a call
 	progressInterval time.Duration                      // time between two progress notifications of an idle watcher
 	fragmentBytes    int                                // size from which on a response is split, if its watcher allows fragments
@@ -45,6 +47,8 @@ func (w *watchServer) Watch(stream pb.Watch_WatchServer) error {
 	defer s.Close() // also ends the receiver if it is waiting in WaitCapacity
 	ctx, cancel := context.WithCancelCause(stream.Context())
 	defer cancel(nil)
+	s.Memory = w.gate.CatchUp(ctx)
+	defer s.Memory.Release()
 	authorizer := &watchAuthorizer{access: w.access, ctx: stream.Context(), stream: s}
 	go func() {
 		if err := receiveWatches(ctx, stream, s, authorizer); err != nil {

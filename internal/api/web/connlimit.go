@@ -69,7 +69,7 @@ func (s *Splitter) acquireSlot(ctx context.Context, conn net.Conn) (*slot, bool)
 	if missed, ok := s.connLimitLog.allow(); ok {
 		s.log.Warn("the limit of client connections is reached: new ones wait until others are closed",
 			"remote", conn.RemoteAddr().String(), "limit", cap(s.connLimit.taken), "not-logged-before", missed,
-			"hint", "raise the limit of open files (ulimit -n) or find the client that opens so many connections")
+			"hint", "raise the limit of open files (ulimit -n) or --memory-limit, or find the client that opens so many connections")
 	}
 	return s.connLimit.acquire(ctx)
 }

@@ -43,7 +43,11 @@ type gateway struct {
 	log              *slog.Logger
 	bodyBytes        int64
 	rejectCommonName func() bool
-	bidirectional    map[string]bool // paths of the bidirectional streams
+}
+
+// IsBidirectional reports whether a request opens a stream on which the client sends any number of messages.
+func IsBidirectional(r *http.Request) bool {
+	return r.URL.Path == "/v3/watch" || r.URL.Path == "/v3/lease/keepalive"
 }
 
 // NewGateway returns the JSON gateway, which serves every method of the gRPC services at its path below /v3/.
@@ -52,8 +56,7 @@ type gateway struct {
 func NewGateway(ctx context.Context, conn grpc.ClientConnInterface, o GatewayOptions) (http.Handler, error) {
 	g := &gateway{
 		ctx: ctx, log: o.Log, rejectCommonName: o.RejectCommonName,
-		bodyBytes:     jsonPerByte*(int64(o.MaxRequestBytes)+grpcOverheadBytes) + jsonOverheadBytes,
-		bidirectional: map[string]bool{"/v3/watch": true, "/v3/lease/keepalive": true},
+		bodyBytes: jsonPerByte*(int64(o.MaxRequestBytes)+grpcOverheadBytes) + jsonOverheadBytes,
 	}
 	g.mux = runtime.NewServeMux(
 		runtime.WithMarshalerOption(runtime.MIMEWildcard, &jsonMarshaler{JSONPb: runtime.JSONPb{

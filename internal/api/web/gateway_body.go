@@ -52,7 +52,7 @@ type jsonBody struct {
 
 func (g *gateway) newBody(r *http.Request, cancel func()) *jsonBody {
 	return &jsonBody{
-		ReadCloser: r.Body, bidirectional: g.bidirectional[r.URL.Path], cancel: cancel,
+		ReadCloser: r.Body, bidirectional: IsBidirectional(r), cancel: cancel,
 		limit: g.bodyBytes, remaining: g.bodyBytes, responseDone: make(chan struct{}),
 	}
 }

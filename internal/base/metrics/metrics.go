@@ -70,6 +70,14 @@ func New() *Set {
 	return s
 }
 
+// Add registers metrics that another package keeps. It must be called before the first scrape.
+func (s *Set) Add(all ...prometheus.Collector) {
+	b := &builder{registry: s.Registry, own: s.Own}
+	for _, c := range all {
+		register(b, c)
+	}
+}
+
 // builder creates and registers collectors. Registration panics if a name is registered twice, which only a
 // bug in this package can cause; every test that calls New would detect it.
 type builder struct {

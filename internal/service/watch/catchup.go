@@ -11,6 +11,38 @@ import (
 	"github.com/keelson-db/keelson/internal/state/mvcc"
 )
 
+// Memory is what one stream may use to catch up. Only the stream's sender calls it.
+type Memory interface {
+	// Reserve replaces what the stream holds, and waits until there is room. Its error ends the stream.
+	Reserve(bytes int64) error
+	// Resize corrects the reservation.
+	Resize(bytes int64)
+	// Release gives up the reservation, if there is one.
+	Release()
+}
+
+// unlimited is the Memory of a stream whose owner sets none.
+type unlimited struct{}
+
+func (unlimited) Reserve(int64) error { return nil }
+func (unlimited) Resize(int64)        {}
+func (unlimited) Release()            {}
+
+// heldBytes estimates the memory of the events that watchers have matched, each of which several of them may share.
+func heldBytes(work []*watcher, events []*mvcc.Event) int64 {
+	var matched, read int64
+	for _, w := range work {
+		for _, e := range w.matches {
+			matched += w.weight(e)
+		}
+	}
+	for _, e := range events {
+		read += int64(len(e.KV)) + eventOverhead
+	}
+	const copies = 3 // an event alone, and with its previous record
+	return min(matched, copies*read)
+}
+
 // historyReader holds the state with which a stream's sender reads history.
 type historyReader struct {
 	maxEvents int // events to request in the next read
@@ -41,6 +73,9 @@ func (r *historyReader) adjustSize(events []*mvcc.Event, found int) {
 // returns these watchers can change state only by being cancelled.
 func (s *Stream) catchUp() error {
 	h := s.hub
+	if err := s.Memory.Reserve(readTargetBytes); err != nil {
+		return err
+	}
 	work, from := s.takeBehind()
 	if len(work) == 0 {
 		return nil
@@ -52,7 +87,7 @@ func (s *Stream) catchUp() error {
 		s.cancelCompacted(work, compact)
 		return nil
 	}
-	events, upTo, err := h.store.EventsAfter(from-1, s.reader.maxEvents, s.reader.buf[:0])
+	events, upTo, err := h.store.EventsWithin(from-1, s.reader.maxEvents, readTargetBytes, s.reader.buf[:0])
 	s.reader.buf = events
 	if errors.Is(err, mvcc.ErrCompacted) {
 		_, compact = h.revs()
@@ -65,6 +100,7 @@ func (s *Stream) catchUp() error {
 	}
 	invariant.Check(upTo >= from || upTo >= current, "reading history moves a watcher forward unless there is no more")
 	s.reader.adjustSize(events, s.matchEvents(work, events))
+	s.Memory.Resize(heldBytes(work, events))
 	clear(events)
 
 	h.mu.Lock()
@@ -104,6 +140,7 @@ func (s *Stream) queueMatches(w *watcher, upTo, compact mvcc.Rev) {
 		}
 		it.resp.Rev = e.Pos.Rev
 		s.queue.addEvent(it, e, w.weight(e))
+		s.hub.queued += w.weight(e)
 	}
 	it.resp.Rev = max(upTo, it.resp.Rev)
 	s.hub.stats.Pending += len(w.matches)

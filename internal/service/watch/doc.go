@@ -11,8 +11,8 @@
 // A watcher is detached from the Hub when it needs older history or when its stream does not keep up. The
 // goroutine that sends to that client then reads history itself, at the client's pace, and attaches the
 // watcher again when it has caught up with the Hub. (etcd calls these watchers unsynced, and the attached ones
-// synced.) A slow client therefore slows down only itself: it is never cancelled for being slow, and it
-// receives the same events in the same order.
+// synced.) A slow client therefore slows down only itself: it receives the same events in the same
+// order. The history that it reads counts against Stream.Memory.
 //
 // # Goroutines
 //

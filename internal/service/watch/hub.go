@@ -23,6 +23,7 @@ type Hub struct {
 	stopped bool
 	rng     *rand.Rand
 	stats   Stats
+	queued  int64 // estimated bytes of the events in the queues of all streams
 	created time.Time
 	period  uint32 // the current period of recentEvents
 

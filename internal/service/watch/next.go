@@ -58,8 +58,11 @@ func (s *Stream) poll(limit int) ([]*Response, error) {
 // more reports that it did.
 func (s *Stream) step(limit int) (responses []*Response, more bool, err error) {
 	responses, behind, err := s.dequeue(limit)
-	if behind {
+	switch {
+	case behind:
 		err = s.catchUp()
+	case len(responses) == 0:
+		s.Memory.Release()
 	}
 	return responses, behind, err
 }
@@ -107,6 +110,7 @@ func (s *Stream) pop() *item {
 		s.signalCapacity()
 	}
 	s.hub.stats.Pending -= len(it.resp.Events)
+	s.hub.queued -= it.bytes
 	if it.w != nil && it.w.openItem == it {
 		it.w.openItem = nil
 	}

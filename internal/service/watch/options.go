@@ -2,6 +2,7 @@ package watch
 
 import (
 	"errors"
+	"math"
 	"time"
 )
 
@@ -28,8 +29,10 @@ const (
 	minReadEvents, maxReadEvents = 8, maxResponseEvents
 	// firstReadEvents is the size of a stream's first read, before the size of its events is known (count).
 	firstReadEvents = 32
-	// readTargetBytes is the intended size of one such read (bytes).
-	readTargetBytes = 2 << 20
+	// readTargetBytes is the size after which one such read takes no further revision (bytes).
+	readTargetBytes = 1 << 20
+	// laggingBytes is the size of a stream's queue from which Options.QueueBytes applies to it (bytes, estimated).
+	laggingBytes = 256 << 10
 	// readTargetMatches is the intended number of matches in one such read, summed over all watchers of the
 	// stream (count).
 	readTargetMatches = 2 * DefaultStreamEvents
@@ -72,6 +75,8 @@ type Options struct {
 	// StreamEvents and StreamBytes limit the queue of one stream.
 	StreamEvents int
 	StreamBytes  int64
+	// QueueBytes limits the queues of all streams together: above it, every stream that lags is detached. 0 means no limit.
+	QueueBytes int64
 	// Seed determines the shape of the range index and the jitter of progress notices.
 	Seed uint64
 }
@@ -82,6 +87,9 @@ func (o Options) withDefaults() Options {
 	}
 	if o.StreamBytes <= 0 {
 		o.StreamBytes = DefaultStreamBytes
+	}
+	if o.QueueBytes <= 0 {
+		o.QueueBytes = math.MaxInt64
 	}
 	return o
 }

@@ -14,6 +14,9 @@ import (
 type Stream struct {
 	// Client names the client that watches, for Watchers. The owner may set it before it creates watchers.
 	Client meter.Client
+	// Memory limits the history that the sender holds. The owner may replace it before it calls Next, and then releases it
+	// in the end.
+	Memory Memory
 
 	hub      *Hub
 	interval time.Duration // between two progress ticks, jitter included
@@ -57,6 +60,7 @@ func (h *Hub) NewStream(progressInterval time.Duration) *Stream {
 	}
 	progressInterval = max(progressInterval, MinProgressInterval)
 	s := &Stream{
+		Memory:   unlimited{},
 		hub:      h,
 		wakeup:   notify.NewWakeup(),
 		capacity: notify.NewWakeup(),
@@ -189,6 +193,7 @@ func (s *Stream) Close() {
 	}
 	h.stats.Streams--
 	h.stats.Pending -= s.queue.events
+	h.queued -= s.queue.bytes
 	s.queue, s.behind = queue{}, nil
 	delete(h.streams, s)
 	s.wakeSender()
@@ -275,9 +280,11 @@ func (s *Stream) enqueueEvent(w *watcher, e *mvcc.Event) {
 	w.active = true
 	w.recent.add(1, s.hub.period)
 	s.hub.stats.Pending++
+	s.hub.queued += w.weight(e)
 	s.scheduleWake()
 	o := &s.hub.opts
-	if !s.overfull && (s.queue.events > o.StreamEvents || s.queue.bytes > o.StreamBytes) {
+	crowded := s.queue.bytes > laggingBytes && s.hub.queued > o.QueueBytes
+	if !s.overfull && (s.queue.events > o.StreamEvents || s.queue.bytes > o.StreamBytes || crowded) {
 		s.overfull = true
 		s.hub.overfull = append(s.hub.overfull, s)
 	}

@@ -1,0 +1,223 @@
+package admission
+
+import (
+	"context"
+	"crypto/rand"
+	"io"
+	"net/http"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/metadata"
+
+	"github.com/keelson-db/keelson/internal/api/grpchttp2"
+	"github.com/keelson-db/keelson/internal/base/budget"
+	"github.com/keelson-db/keelson/internal/base/caller"
+)
+
+const (
+	// exchangeHeader is the metadata key for the ID of an exchange, which no client can guess.
+	exchangeHeader = "keelson-exchange"
+	// writeBytes is how much of a response is written at once, so that a slow client shows progress.
+	writeBytes = 64 << 10
+	// unknownBodyBytes is the assumed size of a large body without a Content-Length.
+	unknownBodyBytes = 2 << 20
+	// maxBodyBytes is the most that a body counts for, whatever length it claims.
+	maxBodyBytes = 16 << 20
+	// streamWindowBytes is how much of a stream the server's connection to itself buffers; gRPC would grow it to 16 MiB.
+	streamWindowBytes = 64 << 10
+	// connWindowBytes is the flow-control window of that connection.
+	connWindowBytes = 4 << 20
+)
+
+// exchangeKey is the context key of the ID of an exchange.
+type exchangeKey struct{}
+
+// exchange is an HTTP request and its response. It implements budget.Peer.
+type exchange struct {
+	http.ResponseWriter
+	client  budget.Client
+	cancel  context.CancelCauseFunc
+	moved   atomic.Int64
+	blocked atomic.Int32 // reads and writes in progress that count as waiting for the client
+
+	mu       sync.Mutex
+	response *budget.Share
+	request  *budget.Share
+	ended    bool
+}
+
+// Handler counts the requests of a handler that calls the services over a connection with DialOptions. The function endless
+// reports whether a request's body is a stream of messages, which is not counted.
+func (g *Gate) Handler(next http.Handler, endless func(*http.Request) bool) http.Handler {
+	if g == nil {
+		return next
+	}
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.Header.Get("Upgrade") != "" && r.ContentLength == 0 { // a WebSocket takes over the connection
+			next.ServeHTTP(w, r)
+			return
+		}
+		from, id := caller.FromRequest(r), rand.Text()
+		ctx, cancel := context.WithCancelCause(context.WithValue(r.Context(), exchangeKey{}, id))
+		defer cancel(nil)
+		e := &exchange{ResponseWriter: w, cancel: cancel, client: budget.Client{User: from.CertificateName, Address: from.Address, Connection: r.RemoteAddr}}
+		g.exchanges.Store(id, e)
+		defer g.exchanges.Delete(id)
+		defer e.end()
+		r = r.WithContext(ctx)
+		body := &countedBody{ReadCloser: r.Body, exchange: e, ctx: ctx, pool: g.budget.Requests}
+		if r.ContentLength > budget.SmallBytes {
+			if err := body.admit(r.ContentLength); err != nil {
+				w.Header().Set("Retry-After", "1")
+				http.Error(w, err.Error(), http.StatusTooManyRequests)
+				return
+			}
+			r.Body = body
+		} else if r.ContentLength < 0 && !endless(r) {
+			r.Body = body
+		}
+		next.ServeHTTP(e, r)
+	})
+}
+
+// DialOptions returns the options with which a connection of the server to itself names the exchange of each call.
+func DialOptions() []grpc.DialOption {
+	named := func(ctx context.Context) context.Context {
+		if id, ok := ctx.Value(exchangeKey{}).(string); ok {
+			return metadata.AppendToOutgoingContext(ctx, exchangeHeader, id)
+		}
+		return ctx
+	}
+	return []grpc.DialOption{
+		grpc.WithInitialWindowSize(streamWindowBytes), grpc.WithInitialConnWindowSize(connWindowBytes),
+		grpc.WithChainUnaryInterceptor(func(ctx context.Context, method string, in, out any, conn *grpc.ClientConn, call grpc.UnaryInvoker, o ...grpc.CallOption) error {
+			return call(named(ctx), method, in, out, conn, o...)
+		}),
+		grpc.WithChainStreamInterceptor(func(ctx context.Context, desc *grpc.StreamDesc, conn *grpc.ClientConn, method string, open grpc.Streamer, o ...grpc.CallOption) (grpc.ClientStream, error) {
+			return open(named(ctx), desc, conn, method, o...)
+		}),
+	}
+}
+
+// exchangeOf returns the exchange that a gRPC call serves, or nil.
+func (g *Gate) exchangeOf(ctx context.Context) *exchange {
+	id, _ := grpchttp2.MetadataValue(ctx, exchangeHeader)
+	found, _ := g.exchanges.Load(id)
+	e, _ := found.(*exchange)
+	return e
+}
+
+// takeShare removes the share of an earlier response, if there is one.
+func (e *exchange) takeShare() *budget.Share {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	s := e.response
+	e.response = nil
+	return s
+}
+
+// keepShare holds the share of a response until the exchange ends.
+func (e *exchange) keepShare(s *budget.Share) { e.keep(&e.response, s) }
+
+func (e *exchange) keep(slot **budget.Share, s *budget.Share) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if e.ended {
+		s.Release()
+		return
+	}
+	(*slot).Release()
+	*slot = s
+	s.Watch(e)
+}
+
+func (e *exchange) end() {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	e.ended = true
+	e.request.Release()
+	e.response.Release()
+}
+
+// Progress implements budget.Peer.
+func (e *exchange) Progress() (moved int64, awaited bool) {
+	return e.moved.Load(), e.blocked.Load() > 0
+}
+
+// Drop implements budget.Peer.
+func (e *exchange) Drop(reason error) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if e.ended {
+		return // the connection may serve another request
+	}
+	e.cancel(reason)
+	control, past := http.NewResponseController(e.ResponseWriter), time.Unix(1, 0)
+	_, _ = control.SetReadDeadline(past), control.SetWriteDeadline(past) // they fail only without a connection
+}
+
+// Write implements http.ResponseWriter.
+func (e *exchange) Write(b []byte) (written int, err error) {
+	e.blocked.Add(1)
+	defer e.blocked.Add(-1)
+	for more := true; more; more = err == nil && written < len(b) {
+		var n int
+		n, err = e.ResponseWriter.Write(b[written:min(len(b), written+writeBytes)])
+		written += n
+		e.moved.Add(int64(n))
+	}
+	return written, err
+}
+
+// FlushError is called by http.ResponseController.
+func (e *exchange) FlushError() error {
+	e.blocked.Add(1)
+	defer e.blocked.Add(-1)
+	return http.NewResponseController(e.ResponseWriter).Flush()
+}
+
+// Flush implements http.Flusher.
+func (e *exchange) Flush() { _ = e.FlushError() } // the next write fails too
+
+// Unwrap is called by http.ResponseController.
+func (e *exchange) Unwrap() http.ResponseWriter { return e.ResponseWriter }
+
+// countedBody is the body of a request that is large, or may turn out to be.
+type countedBody struct {
+	io.ReadCloser
+	exchange *exchange
+	ctx      context.Context
+	pool     *budget.Pool
+	read     int64
+	admitted bool
+}
+
+// admit waits for the memory of a body. One that is too large is left to the handler, which knows the limit.
+func (b *countedBody) admit(bytes int64) error {
+	s, err := b.pool.Acquire(b.ctx, b.exchange.client, min(min(bytes, maxBodyBytes)*httpCopies, b.pool.Largest()))
+	if err == nil {
+		b.admitted = true
+		expiry := time.AfterFunc(requestHoldTime, s.Release)
+		context.AfterFunc(b.ctx, func() { expiry.Stop() })
+		b.exchange.keep(&b.exchange.request, s)
+	}
+	return err
+}
+
+// Read implements io.Reader.
+func (b *countedBody) Read(p []byte) (int, error) {
+	if !b.admitted && b.read > budget.SmallBytes {
+		if err := b.admit(unknownBodyBytes); err != nil {
+			return 0, err
+		}
+	}
+	b.exchange.blocked.Add(1)
+	defer b.exchange.blocked.Add(-1)
+	n, err := b.ReadCloser.Read(p)
+	b.read += int64(n)
+	b.exchange.moved.Add(int64(n))
+	return n, err
+}

@@ -1,0 +1,99 @@
+package grpchttp2
+
+import (
+	"context"
+	"time"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/keelson-db/keelson/internal/base/budget"
+)
+
+// admission says whether Options.Admit lets a call receive its request.
+type admission uint8
+
+const (
+	notAsked admission = iota
+	asking
+	admitted
+)
+
+// heldBack reports whether the call has to wait for Options.Admit, and asks when the length of a large request is known. Until
+// the answer, the stream's window does not grow and the handler does not start. The lock is held.
+func (k *call) heldBack() bool {
+	if k.in.firstLen > maxStartedBytes && k.admission == notAsked && !k.started && !k.in.tooLong() && k.conn.server.options.Admit != nil {
+		k.admission, k.large = asking, true
+		k.conn.server.workers.run(admitTask{k, k.in.firstLen})
+	}
+	return k.admission == asking
+}
+
+// admitTask waits until a call is admitted, and lets it go on.
+type admitTask struct {
+	call  *call
+	bytes int
+}
+
+// run implements task.
+func (t admitTask) run() {
+	k, out := t.call, &t.call.conn.out
+	if err := k.conn.server.options.Admit(k, t.bytes); err != nil {
+		k.finish(asStatus(err), false)
+		return
+	}
+	out.Lock()
+	k.admission = admitted
+	begin := !k.closed && k.requestReady()
+	k.started = begin
+	k.sendWindowUpdate()
+	out.flushNow()
+	if begin {
+		k.run()
+	}
+}
+
+// Peer returns the client's end of a call, or nil for a call of another server.
+func Peer(ctx context.Context) budget.Peer {
+	if k, ok := ctx.Value(callKey{}).(*call); ok {
+		return k
+	}
+	return nil
+}
+
+// Progress implements budget.Peer.
+func (k *call) Progress() (moved int64, awaited bool) {
+	k.conn.out.Lock()
+	defer k.conn.out.Unlock()
+	if !k.started {
+		return int64(k.in.size), true
+	}
+	// The goroutine of a call may also be blocked in a write to the connection.
+	return k.sentBytes, k.sending.remaining > 0 || k.method.stream != nil && k.conn.out.writing && k.conn.out.sameWrite(&k.writeSeen)
+}
+
+// sameWrite reports whether no write has ended since the last call with this variable.
+func (o *output) sameWrite(seen *uint64) bool {
+	same := *seen == o.writes
+	*seen = o.writes
+	return same
+}
+
+// Drop implements budget.Peer. It also closes a connection whose client reads nothing at all, because the call's goroutine
+// may be the one that writes.
+func (k *call) Drop(reason error) {
+	c := k.conn
+	c.out.Lock()
+	k.end(status.New(codes.Unavailable, reason.Error()), false)
+	seen := c.out.writes
+	c.out.flushAsync()
+	k.cancel()
+	time.AfterFunc(lingerTime, func() {
+		c.out.Lock()
+		stuck := c.out.writing && c.out.sameWrite(&seen)
+		c.out.Unlock()
+		if stuck {
+			c.close()
+		}
+	})
+}
