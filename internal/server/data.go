@@ -152,12 +152,16 @@ func (d *localState) openEngine() error {
 	if err != nil {
 		return err
 	}
-	d.engine, err = storage.Open(storage.Options{FS: d.env.FS, Dir: d.stateDir(), OpenFiles: files.tables, Space: d.env.space, Logger: d.env.Log})
+	d.engine, err = storage.Open(storage.Options{
+		FS: d.env.FS, Dir: d.stateDir(), OpenFiles: files.tables, Space: d.env.space, Logger: d.env.Log,
+		CacheBytes: d.env.memory.Cache(storage.DefaultCacheBytes), MemTableBytes: d.env.memory.Cache(storage.DefaultMemTableBytes),
+	})
 	return err
 }
 
 func (d *localState) openMachine() (err error) {
 	o := mvcc.Options{HashCompactions: d.config.FeatureGates["CompactHashCheck"], Archive: d.config.History}
+	o.HistoryBytes, o.LeafCacheBytes = d.env.memory.Cache(mvcc.DefaultHistoryBytes), d.env.memory.Cache(mvcc.DefaultLeafCacheBytes)
 	d.machine, err = state.Open(d.engine, o)
 	return err
 }
