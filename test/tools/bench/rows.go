@@ -102,7 +102,7 @@ func groups() []group {
 	return []group{
 		kubeGroup("kube", "pod", "5 KB"), kubeGroup("largepod", "largepod", "22 KB"), bigGroup(),
 		putGroup(), putRateGroup(), readGroup(), h2loadGroup(), createGroup(), watchGroup(), startGroup(), smallGroup(),
-		importGroup(),
+		importGroup(), runawayGroup(),
 		authGroup(), loginGroup(), storeGroup(), compactGroup(), sharedGroup(),
 		clusterPutGroup(), clusterGetGroup(), clusterReadGroup(), failoverGroup(), slowDiskGroup(), joinGroup(),
 		datastoreGroup(),
