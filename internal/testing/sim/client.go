@@ -14,6 +14,7 @@ import (
 	"github.com/keelson-db/keelson/internal/replication"
 	"github.com/keelson-db/keelson/internal/state/command"
 	"github.com/keelson-db/keelson/internal/state/mvcc"
+	"github.com/keelson-db/keelson/internal/state/quota"
 )
 
 // callTimeout is how long a client waits for a response.
@@ -152,6 +153,8 @@ func (c *client) value(call *call) []byte {
 func (c *client) send(call *call) {
 	key := c.key()
 	switch n := c.sim.rand.IntN(100); {
+	case n < 8 && c.sim.setting.quotas && call.process.machine.Level() >= command.Quotas:
+		c.changeQuota(call)
 	case n < 30:
 		c.write(call, "put "+string(key), &pb.PutRequest{Key: key, Value: c.value(call)})
 	case n < 42:
@@ -200,6 +203,10 @@ func (c *client) write(call *call, what string, op command.Op) {
 				return c.failed(call, err)
 			}
 			c.sim.count.Writes++
+			if errors.Is(r.Err, quota.ErrExceeded) {
+				c.sim.count.OverQuota++
+				c.refused(call)
+			}
 			if r.Err != nil {
 				return r.Err.Error()
 			}

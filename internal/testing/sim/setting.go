@@ -28,6 +28,7 @@ type setting struct {
 	clients int
 	pause   time.Duration // average time between two calls of a client
 	keys    int
+	quotas  bool // clients also set quotas
 }
 
 func newSetting(r *rand.Rand, c Scenario) setting {
@@ -50,13 +51,14 @@ func newSetting(r *rand.Rand, c Scenario) setting {
 	s.flush = []float64{0.02, 0.2, 1}[r.IntN(3)]
 	s.oldRelease = r.IntN(3) == 0
 	s.clients, s.pause, s.keys = 2+r.IntN(4), duration(300, 1000, 3000)*time.Millisecond, 2+r.IntN(8)
+	s.quotas = c.Seed%7 == 3
 	return s
 }
 
 // String implements fmt.Stringer.
 func (s setting) String() string {
 	return fmt.Sprintf("%d members, election timeout %v, lease reads %v; latency %v to %v, lost %v, duplicated %v, reordered %v; "+
-		"old release %v; clock drift %d ppm; segments of %d bytes, %d entries kept; %d clients with a pause of %v, %d keys",
+		"old release %v; clock drift %d ppm; segments of %d bytes, %d entries kept; %d clients with a pause of %v, %d keys, quotas %v",
 		s.nodes, s.election, s.leaseReads, s.minLatency, s.maxLatency, s.lost, s.duplicated, s.reordered,
-		s.oldRelease, s.drift, s.segmentBytes, s.keepEntries, s.clients, s.pause, s.keys)
+		s.oldRelease, s.drift, s.segmentBytes, s.keepEntries, s.clients, s.pause, s.keys, s.quotas)
 }

@@ -33,6 +33,7 @@ type Result struct {
 type Count struct {
 	Events, Messages                                 int
 	Writes, Reads, Unknown, Refused                  int // of clients, by their outcome
+	OverQuota                                        int // writes for which a prefix had no room
 	Elections, Restarts, Snapshots, Changes          int
 	Faults, LostMessages, DuplicateMessages          int
 	FailedWrites, LostSectors, FlippedBits, SlowDisk int

@@ -28,12 +28,13 @@ func TestSeeds(t *testing.T) {
 			t.Errorf("seed %d: %s\n`make sim SEED=%d DURATION=1m` prints the trace", seed, r.Violations[0], seed)
 		}
 		count.Writes += r.Count.Writes
+		count.OverQuota += r.Count.OverQuota
 		count.Reads += r.Count.Reads
 		count.Faults += r.Count.Faults
 		count.Snapshots += r.Count.Snapshots
 		count.Changes += r.Count.Changes
 	}
-	if n := int(seeds); count.Writes < 20*n || count.Reads < 5*n || count.Faults < n || count.Snapshots < n/10 || count.Changes < n/10 {
+	if n := int(seeds); count.Writes < 20*n || count.Reads < 5*n || count.Faults < n || count.Snapshots < n/10 || count.Changes < n/10 || count.OverQuota < n/10 {
 		t.Errorf("too little happens in %d simulations: %+v", seeds, count)
 	}
 }

@@ -164,7 +164,7 @@ func (m *Machine) add(rev int64, text string) {
 
 // applyToModel executes a command that is applied for the first time in the model and compares the results.
 func (h *History) applyToModel(name string, index uint64, op command.Op, r state.Result, text string) {
-	want, err := h.model.apply(op)
+	want, err := h.model.applyWithQuotas(op)
 	if !errors.Is(r.Err, err) || (err == nil) != (r.Err == nil) {
 		h.Fail("%s: the error of %T in entry %d is %v, expected %v", name, op, index, r.Err, err)
 		return

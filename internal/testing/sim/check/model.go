@@ -13,6 +13,7 @@ import (
 	"github.com/keelson-db/keelson/internal/state/command"
 	"github.com/keelson-db/keelson/internal/state/lease"
 	"github.com/keelson-db/keelson/internal/state/mvcc"
+	"github.com/keelson-db/keelson/internal/state/quota"
 )
 
 // Version is the state of a key after a change.
@@ -46,12 +47,15 @@ type model struct {
 	rev, compacted int64
 	keys           []*key // by name
 	leases         map[int64]bool
-	changes        []change // all changes, in order
-	before         int      // number of changes before the current command
-	expired        []int64  // leases that the current command has ended because they had expired
+	quotas         map[string]quota.Amount // the limits, by prefix
+	changes        []change                // all changes, in order
+	before         int                     // number of changes before the current command
+	expired        []int64                 // leases that the current command has ended because they had expired
 }
 
-func newModel() model { return model{rev: int64(mvcc.FirstRev), leases: map[int64]bool{}} }
+func newModel() model {
+	return model{rev: int64(mvcc.FirstRev), leases: map[int64]bool{}, quotas: map[string]quota.Amount{}}
+}
 
 // key returns a key, which it adds if it is new.
 func (m *model) key(name string) *key {
