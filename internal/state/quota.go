@@ -11,15 +11,6 @@ import (
 // Quotas returns the quotas that are applied and visible.
 func (m *Machine) Quotas() *quota.View { return m.quotas.View() }
 
-// Quotas reads the quotas.
-func (v *View) Quotas() ([]quota.Quota, error) {
-	t, err := quota.Open(v.reader)
-	if err != nil {
-		return nil, err
-	}
-	return t.View().List(), nil
-}
-
 // setQuota changes a quota. A small prefix is counted at once.
 func (m *Machine) setQuota(r *keelsonpb.SetQuotaRequest) error {
 	if err := m.quotas.Set(m.batch, r); err != nil {

@@ -188,6 +188,31 @@ groups:
             the history or enable automatic compaction, or raise --quota-backend-bytes.
           runbook_url: https://github.com/keelson-db/keelson/blob/main/docs/guide/disk.md#quota-and-compaction
 
+      - alert: KeelsonPrefixNearlyFull
+        expr: >-
+          max by (job, prefix, resource) (keelson_quota_used{job=~".*keelson.*", mode="enforce"} / keelson_quota_limit{job=~".*keelson.*"}) >= 0.9
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Prefix {{ $labels.prefix }} of cluster {{ $labels.job }} has used {{ $value | humanizePercentage }} of its {{ $labels.resource }}."
+          description: >-
+            When it is full, writes that would grow it are refused. Delete keys of this prefix, or raise its limit with
+            keelson quota set.
+          runbook_url: https://github.com/keelson-db/keelson/blob/main/docs/guide/quotas.md#who-is-held-back
+
+      - alert: KeelsonQuotaRefusing
+        expr: sum by (job, prefix, user, resource) (rate(keelson_quota_exceeded_total{job=~".*keelson.*", mode="enforce"}[5m])) > 0
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Cluster {{ $labels.job }} refuses requests: {{ $labels.prefix }}{{ $labels.user }} is at its limit on {{ $labels.resource }}."
+          description: >-
+            Other prefixes and users are not affected. keelson doctor names the clients. Repair them, or raise the limit with
+            keelson quota set.
+          runbook_url: https://github.com/keelson-db/keelson/blob/main/docs/guide/quotas.md#who-is-held-back
+
       - alert: KeelsonAlarmNospace
         expr: max by (job) (etcd_debugging_server_alarms{job=~".*keelson.*", alarm_type="NOSPACE"}) == 1
         labels:

@@ -121,6 +121,22 @@ tests:
           - {labels: '{alertname="KeelsonBackupKeyMissing", store="file:///b"}', value: 1}
           - {labels: '{alertname="KeelsonBackupUnproven", store="file:///b"}', value: 1}
 
+  - name: one prefix is full and refuses writes, and the quota of another one only reports
+    interval: 1m
+    input_series:
+      - {series: 'keelson_quota_limit{job="keelson", instance="a", prefix="/a/", resource="keys", mode="enforce"}', values: 100x60}
+      - {series: 'keelson_quota_used{job="keelson", instance="a", prefix="/a/", resource="keys", mode="enforce"}', values: 100x60}
+      - {series: 'keelson_quota_exceeded_total{job="keelson", instance="a", prefix="/a/", resource="keys", mode="enforce"}', values: 0+5x60}
+      - {series: 'keelson_quota_limit{job="keelson", instance="a", prefix="/b/", resource="keys", mode="report"}', values: 100x60}
+      - {series: 'keelson_quota_used{job="keelson", instance="a", prefix="/b/", resource="keys", mode="report"}', values: 200x60}
+      - {series: 'keelson_quota_exceeded_total{job="keelson", instance="a", prefix="/b/", resource="reads", mode="report"}', values: 0+5x60}
+    promql_expr_test:
+      - expr: count by (alertname, prefix) (ALERTS{alertstate="firing"})
+        eval_time: 30m
+        exp_samples:
+          - {labels: '{alertname="KeelsonPrefixNearlyFull", prefix="/a/"}', value: 1}
+          - {labels: '{alertname="KeelsonQuotaRefusing", prefix="/a/"}', value: 1}
+
   - name: the quota is nearly used up, and both alarms are raised
     interval: 1m
     input_series:

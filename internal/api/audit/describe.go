@@ -185,6 +185,11 @@ func describeAdmin(request any) operation {
 	switch r := request.(type) {
 	case *pb.CompactionRequest:
 		return operation{Kind: "compact", Revision: r.Revision}
+	case *keelsonpb.SetQuotaRequest:
+		if r.Remove {
+			return operation{Kind: "remove quota", Key: r.Prefix, Name: r.User}
+		}
+		return operation{Kind: "set quota", Key: r.Prefix, Name: r.User}
 	case *pb.DefragmentRequest:
 		return operation{Kind: "defragment"}
 	case *pb.SnapshotRequest:

@@ -5,12 +5,15 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"strings"
 
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
 	"github.com/keelson-db/keelson/internal/service/authn"
+	"github.com/keelson-db/keelson/internal/service/throttle"
+	"github.com/keelson-db/keelson/internal/state/quota"
 )
 
 // problem is an error response as described by RFC 9457. It has no type of its own: the status says what it is.
@@ -90,6 +93,12 @@ func problemOf(err error) *problem {
 			text = t.detail
 		}
 		return newProblem(t.status, "%s", text)
+	}
+	switch {
+	case strings.HasPrefix(text, quota.ErrExceeded.Error()):
+		return newProblem(http.StatusInsufficientStorage, "%s", text)
+	case strings.HasPrefix(text, throttle.ErrRate.Error()):
+		return newProblem(http.StatusTooManyRequests, "%s", text)
 	}
 	switch status.Code(err) {
 	case codes.ResourceExhausted:

@@ -11,10 +11,12 @@ import (
 	"github.com/keelson-db/keelson/internal/raft/replica"
 	"github.com/keelson-db/keelson/internal/replication"
 	"github.com/keelson-db/keelson/internal/service/authn"
+	"github.com/keelson-db/keelson/internal/service/throttle"
 	"github.com/keelson-db/keelson/internal/state"
 	"github.com/keelson-db/keelson/internal/state/lease"
 	"github.com/keelson-db/keelson/internal/state/membership"
 	"github.com/keelson-db/keelson/internal/state/mvcc"
+	"github.com/keelson-db/keelson/internal/state/quota"
 	"github.com/keelson-db/keelson/internal/state/rbac"
 )
 
@@ -109,6 +111,12 @@ func toGRPCError(err error) error {
 		}
 	}
 	switch {
+	case errors.Is(err, quota.ErrExceeded), errors.Is(err, quota.ErrTooMany):
+		return status.Error(codes.FailedPrecondition, err.Error()) // ResourceExhausted is the code of the cluster's NOSPACE
+	case errors.Is(err, quota.ErrNotFound):
+		return status.Error(codes.NotFound, err.Error())
+	case errors.Is(err, throttle.ErrRate):
+		return status.Error(codes.ResourceExhausted, err.Error())
 	case errors.Is(err, context.Canceled):
 		return status.FromContextError(context.Canceled).Err()
 	case errors.Is(err, context.DeadlineExceeded):

@@ -330,5 +330,15 @@ func historyCases() map[string][]permissionCase {
 		"PurgeRequest.revision":    requires(rootOnly, &keelsonpb.PurgeRequest{Key: keyK, Revision: future}),
 		"PurgeRequest.dry_run":     requires(rootOnly, &keelsonpb.PurgeRequest{Key: keyK, DryRun: true}),
 		"PurgeStatusRequest.purge": requires(rootOnly, &keelsonpb.PurgeStatusRequest{Purge: future}),
+
+		"SetQuotaRequest.prefix":      requires(rootOnly, &keelsonpb.SetQuotaRequest{Prefix: keyK}),
+		"SetQuotaRequest.user":        requires(rootOnly, &keelsonpb.SetQuotaRequest{User: "u"}),
+		"SetQuotaRequest.remove":      requires(rootOnly, &keelsonpb.SetQuotaRequest{Remove: true}),
+		"SetQuotaRequest.report_only": requires(rootOnly, &keelsonpb.SetQuotaRequest{ReportOnly: proto.Bool(true)}),
+		"SetQuotaRequest.max_bytes":   requires(rootOnly, &keelsonpb.SetQuotaRequest{MaxBytes: proto.Int64(1)}),
+		"SetQuotaRequest.max_keys":    requires(rootOnly, &keelsonpb.SetQuotaRequest{MaxKeys: proto.Int64(1)}),
+		"SetQuotaRequest.max_reads":   requires(rootOnly, &keelsonpb.SetQuotaRequest{MaxReads: proto.Int64(1)}),
+		"SetQuotaRequest.max_writes":  requires(rootOnly, &keelsonpb.SetQuotaRequest{MaxWrites: proto.Int64(1)}),
+		"ListQuotasRequest":           requires(rootOnly, &keelsonpb.ListQuotasRequest{}),
 	}
 }

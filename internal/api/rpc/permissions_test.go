@@ -123,7 +123,7 @@ func newMessage(t *testing.T, m protoreflect.MessageDescriptor) protoreflect.Mes
 		new(lockpb.LockRequest), new(lockpb.UnlockRequest), new(electionpb.CampaignRequest), new(electionpb.ProclaimRequest),
 		new(electionpb.LeaderRequest), new(electionpb.ResignRequest), new(electionpb.LeaderKey),
 		new(keelsonpb.VersionsRequest), new(keelsonpb.ChangesRequest), new(keelsonpb.UndoRequest), new(keelsonpb.TopRequest),
-		new(keelsonpb.PurgeRequest), new(keelsonpb.PurgeStatusRequest),
+		new(keelsonpb.PurgeRequest), new(keelsonpb.PurgeStatusRequest), new(keelsonpb.SetQuotaRequest), new(keelsonpb.ListQuotasRequest),
 	} {
 		// They are in no registry, so that an etcd in the same process can register its own.
 		if recipe.ProtoReflect().Descriptor() == m {

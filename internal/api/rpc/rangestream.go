@@ -27,6 +27,9 @@ func (s *kvServer) rangeStream(stream grpc.ServerStream) error {
 		return err
 	}
 	ctx := stream.Context()
+	if err := s.usage.checkRates(ctx, r); err != nil {
+		return err
+	}
 	if err := s.waitReadIndex(ctx, r.Serializable); err != nil {
 		return err
 	}

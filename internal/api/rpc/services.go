@@ -33,6 +33,7 @@ type Services struct {
 	health      *health.Server
 	users       *rbac.Table
 	hub         *watch.Hub
+	quotas      *quotasServer
 	descs       []*grpc.ServiceDesc
 	starters    map[string]grpchttp2.Starter // by full name of the method
 	access      access
@@ -72,6 +73,8 @@ func New(d Deps) *Services {
 	s.add(d, &electionpb.Election_ServiceDesc, electionMethods(d))
 	s.add(d, &keelsonpb.History_ServiceDesc, historyMethods(d))
 	s.add(d, &keelsonpb.Usage_ServiceDesc, serviceMethods{unary: map[string]unaryMethod{"Top": preauthorizedMethod(d.access(), d.usage.top)}})
+	s.quotas = newQuotasServer(d)
+	s.add(d, &keelsonpb.Quotas_ServiceDesc, s.quotas.methods())
 	s.add(d, &healthpb.Health_ServiceDesc, healthMethods(s.health))
 	return s
 }
@@ -89,11 +92,12 @@ func (s *Services) Register(r grpc.ServiceRegistrar) {
 	}
 }
 
-// Run cancels streams that require a leader while there is none, and makes watch streams check permissions
-// again when users or roles change. It returns when ctx is done.
+// Run cancels streams that require a leader while there is none, finishes the counts of quotas, and makes watch streams
+// check permissions again when users or roles change. It returns when ctx is done.
 func (s *Services) Run(ctx context.Context) error {
 	group, ctx := errgroup.WithContext(ctx)
 	group.Go(func() error { return s.interceptor.streams.run(ctx) })
+	group.Go(func() error { return s.quotas.run(ctx) })
 	group.Go(func() error {
 		for {
 			changed := s.users.Changed() // taken before the interrupt, so that no change is missed in between

@@ -54,6 +54,9 @@ func (s *snapshotServer) send(_ *pb.SnapshotRequest, stream grpc.ServerStream) e
 	}
 	size := file.Size()
 	s.log.Info("sending database snapshot to client", "total-bytes", size, "storage-version", versions.Storage)
+	if n := s.machine.Quotas().Len(); n > 0 {
+		s.log.Warn(`a snapshot in etcd's format has no quotas: after restoring it, set them again with "keelson quota set"`, "quotas", n)
+	}
 	ctx, cancel := context.WithCancelCause(stream.Context())
 	defer cancel(nil)
 	out := &snapshotWriter{

@@ -7,6 +7,7 @@ import (
 	"github.com/keelson-db/keelson/internal/base/caller"
 	"github.com/keelson-db/keelson/internal/pb/keelsonpb"
 	"github.com/keelson-db/keelson/internal/service/meter"
+	"github.com/keelson-db/keelson/internal/service/throttle"
 	"github.com/keelson-db/keelson/internal/service/top"
 )
 
@@ -17,7 +18,10 @@ type usageRecorder struct {
 }
 
 func newUsageRecorder(d Deps) *usageRecorder {
-	return &usageRecorder{d.access(), top.Sources{Meter: meter.New(), Hub: d.Hub, Members: d.Machine.Members(), Store: d.Machine.KV()}}
+	rates := throttle.New(d.Machine.Quotas)
+	d.Metrics.Registry.Unregister(rates.Collector()) // that of earlier services with the same metrics
+	d.Metrics.Registry.MustRegister(rates.Collector())
+	return &usageRecorder{d.access(), top.Sources{Meter: meter.New(), Throttle: rates, Hub: d.Hub, Members: d.Machine.Members(), Store: d.Machine.KV()}}
 }
 
 // record records a unary call that has succeeded, if it belongs to the sample.

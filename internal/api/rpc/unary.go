@@ -87,6 +87,7 @@ func (r *request) end(out any, err error) (any, error) {
 		out, err = nil, toGRPCError(err)
 		r.counts.Handled(codes.Canceled) // the client does not receive the error, and alerts ignore this code
 	default:
+		r.usage.recordFailure(&r.requestTrace, err)
 		out, err = nil, toGRPCError(err)
 		r.counts.Handled(status.Code(err))
 	}

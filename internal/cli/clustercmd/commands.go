@@ -1,8 +1,12 @@
 package clustercmd
 
-import "github.com/spf13/cobra"
+import (
+	"github.com/spf13/cobra"
 
-// Commands returns the commands of this package.
+	"github.com/keelson-db/keelson/internal/cli/quotacmd"
+)
+
+// Commands returns the commands that administer a cluster.
 func Commands() []*cobra.Command {
-	return []*cobra.Command{StatusCommand(), doctorCommand(), topCommand(), memberCommand(), moveLeaderCommand(), joinTokenCommand(), contextCommand()}
+	return []*cobra.Command{StatusCommand(), doctorCommand(), topCommand(), quotacmd.Command(), memberCommand(), moveLeaderCommand(), joinTokenCommand(), contextCommand()}
 }

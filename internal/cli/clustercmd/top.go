@@ -125,6 +125,7 @@ type topTable struct {
 	Prefixes []*keelsonpb.PrefixLoad `json:"prefixes"`
 	Clients  []topClient             `json:"clients"`
 	Watchers []topWatcher            `json:"watchers"`
+	HeldBack []topHeldBack           `json:"held_back,omitempty"`
 	// Errors says why members are missing.
 	Errors []string `json:"errors,omitempty"`
 }
@@ -173,6 +174,9 @@ func gatherTop(ctx context.Context, x *cmdline.Connection, members []topMember, 
 		for _, c := range r.Clients {
 			t.Clients = append(t.Clients, topClient{r.Member, c})
 		}
+		for _, h := range r.HeldBack {
+			t.HeldBack = append(t.HeldBack, topHeldBack{r.Member, h})
+		}
 		for _, w := range r.Watchers {
 			t.Watchers = append(t.Watchers, topWatcher{r.Member, w})
 		}
@@ -216,6 +220,7 @@ func loadOrder(name string) func(*keelsonpb.Load) float64 {
 func (t *topTable) sort(by func(*keelsonpb.Load) float64) {
 	slices.SortStableFunc(t.Prefixes, func(a, b *keelsonpb.PrefixLoad) int { return cmp.Compare(by(b.Load), by(a.Load)) })
 	slices.SortStableFunc(t.Clients, func(a, b topClient) int { return cmp.Compare(by(b.Load), by(a.Load)) })
+	slices.SortStableFunc(t.HeldBack, func(a, b topHeldBack) int { return cmp.Compare(b.Requests, a.Requests) })
 	slices.SortStableFunc(t.Watchers, func(a, b topWatcher) int { return cmp.Compare(b.Events+float64(b.Lag), a.Events+float64(a.Lag)) })
 }
 
@@ -227,6 +232,12 @@ func printTop(p *cmdline.Printer, t *topTable, screen string, rows int) error {
 	var b strings.Builder
 	if err := p.Control(screen); err != nil {
 		return err
+	}
+	if held := min(rows, len(t.HeldBack)); held > 0 {
+		printHeldBack(&b, t.HeldBack[:held])
+		if screen != "" { // the three other lists give up these rows, the heading and the advice
+			rows = max(1, rows-(held+5)/3)
+		}
 	}
 	w := tabwriter.NewWriter(&b, 0, 0, 2, ' ', tabwriter.AlignRight|tabwriter.DiscardEmptyColumns)
 	const columns = "READS/s\tWRITES/s\tREAD/s\tWRITTEN/s\tEVENTS/s\tWATCHERS\t"

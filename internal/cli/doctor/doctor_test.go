@@ -251,6 +251,19 @@ func surroundingCases(t *testing.T) []ruleCase {
 			f.Members[0].First = f.Members[0].Last
 			f.Members[0].Top = &keelsonpb.TopResponse{Watchers: []*keelsonpb.WatcherLoad{{Address: "10.0.0.9", User: "alice", Key: "/a/", Lag: 5000}}}
 		}, "watcher-slow warning likely m1", `alice at 10.0.0.9, a client of m1, is 5000 revisions behind in its watch of "/a/"`},
+		{"a prefix that is nearly full", func(f *Facts) {
+			f.Members[1].Top = &keelsonpb.TopResponse{Quotas: []*keelsonpb.Quota{{Prefix: []byte("/a/"), Keys: 90, MaxKeys: 100, Bytes: 89, MaxBytes: 100}}}
+		}, "prefix-nearly-full warning certain ", `"/a/" holds 90 of at most 100 keys`},
+		{"a prefix that refuses large values", func(f *Facts) {
+			f.Members[0].Top = &keelsonpb.TopResponse{Quotas: []*keelsonpb.Quota{{Prefix: []byte("/a/"), Bytes: 10, MaxBytes: 100}}}
+			f.Members[1].Top = &keelsonpb.TopResponse{HeldBack: []*keelsonpb.HeldBack{{Address: "10.0.0.9", Limit: "bytes", QuotaPrefix: []byte("/a/"), Requests: 7}}}
+		}, "prefix-full warning certain ", "no room for 7 requests from 10.0.0.9"},
+		{"a rate that only reports", func(f *Facts) {
+			f.Members[0].Top = &keelsonpb.TopResponse{
+				Quotas:   []*keelsonpb.Quota{{User: "ci", MaxReads: 5, MaxWrites: 5, ReportOnly: true}},
+				HeldBack: []*keelsonpb.HeldBack{{Address: "10.0.0.9", User: "ci", Limit: "reads", QuotaUser: "ci", Requests: 1, ReportOnly: true}},
+			}
+		}, "rate-limited note certain ", "1 request from ci at 10.0.0.9"},
 		{"a lease storm", func(f *Facts) {
 			f.Members[0].measure(t, "etcd_debugging_lease_granted_total 1000", "keelson_leases 700")
 			f.Members[1].Top = &keelsonpb.TopResponse{Clients: []*keelsonpb.ClientLoad{

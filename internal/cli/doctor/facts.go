@@ -124,6 +124,9 @@ func (f *Facts) unchecked() (missing []string) {
 				"cannot be read: %v", m, m.MetricsErr))
 		}
 	}
+	if f.quotasHidden() {
+		missing = append(missing, "quotas of prefixes and users, because only root may see them")
+	}
 	if !f.AuthKnown {
 		missing = append(missing, "authentication, because no member answers the question whether it is enabled")
 	}

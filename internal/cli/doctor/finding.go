@@ -99,6 +99,7 @@ func Diagnose(f *Facts) *Report {
 		{"alarms", checkAlarms},
 		{"disks", checkDisks},
 		{"space", checkQuota},
+		{"quotas of prefixes and users", checkPrefixQuotas},
 		{"continuous backup", checkBackups},
 		{"clocks", checkClocks},
 		{"versions", checkVersions},

@@ -166,6 +166,8 @@ func (p *Printer) commandLine(op command.Op) string {
 		return fmt.Sprintf("purge %s, prefix %t, compact to %d", p.quote([]byte(op.Key)), op.Prefix, op.CompactRevision)
 	case *command.PurgeReport:
 		return fmt.Sprintf("member %x has finished purge %d", op.Member, op.Purge)
+	case *command.QuotaCount:
+		return "count keys for a quota"
 	case *command.DigestMark:
 		return fmt.Sprintf("mark %x for a comparison", op.ID)
 	case *command.DigestReport:

@@ -35,7 +35,7 @@ func exportCommand() *cobra.Command {
 		Use:   "export --data-dir DIR --to DIR",
 		Short: "Write data directories for etcd, to move a cluster back to it",
 		Long: "Write data directories on which etcd starts, with the same cluster, members, keys with their\n" +
-			"history, leases and users.\n\n" +
+			"history, leases and users. Quotas are dropped.\n\n" +
 			"Stop all members first. For a cluster with several members, name the data directories of a\n" +
 			"majority: a single member cannot tell which of its last writes were acknowledged. The result has\n" +
 			"one directory for each member, named after the member; for a single member it is the data\n" +
@@ -96,6 +96,9 @@ func printExported(p *cmdline.Printer, e *exportResult) error {
 	}
 	var b strings.Builder
 	fmt.Fprintf(&b, "Exported cluster %x at revision %d for etcd %s, from %s in %s.\n", e.Source.Cluster, e.Revision, e.release, e.Source.Label(), e.Source.Source)
+	for _, q := range e.DroppedQuotas {
+		fmt.Fprintf(&b, "The quota of %v is dropped, because etcd has no quotas.\n", q.Subject)
+	}
 	b.WriteString("Start each member's etcd on its directory, with the member's usual flags:\n")
 	for _, m := range e.Members {
 		fmt.Fprintf(&b, "  etcd --name %s --data-dir %s ...\n", m.Label(), m.Dir)
@@ -119,7 +122,11 @@ func printExportedJSON(p *cmdline.Printer, e *exportResult) error {
 		Release  string      `json:"etcd"`
 		Source   string      `json:"source"`
 		Members  []directory `json:"members"`
-	}{cmdline.Hex(e.Source.Cluster), int64(e.Revision), e.Applied.Index, e.release, e.Source.Source, nil}
+		Dropped  []string    `json:"dropped_quotas,omitempty"`
+	}{cmdline.Hex(e.Source.Cluster), int64(e.Revision), e.Applied.Index, e.release, e.Source.Source, nil, nil}
+	for _, q := range e.DroppedQuotas {
+		out.Dropped = append(out.Dropped, q.String())
+	}
 	for _, m := range e.Members {
 		out.Members = append(out.Members, directory{cmdline.Hex(uint64(m.ID)), m.Name, m.Dir})
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/keelson-db/keelson/internal/state"
 	"github.com/keelson-db/keelson/internal/state/membership"
 	"github.com/keelson-db/keelson/internal/state/mvcc"
+	"github.com/keelson-db/keelson/internal/state/quota"
 	"github.com/keelson-db/keelson/internal/storage"
 	"github.com/keelson-db/keelson/internal/storage/raftlog"
 )
@@ -37,6 +38,8 @@ type Result struct {
 	Revision mvcc.Rev
 	Members  []ExportedMember
 	Marks    []string // the files that mark the source directories as exported
+	// DroppedQuotas are the quotas of the cluster, which etcd does not have.
+	DroppedQuotas []quota.Quota
 }
 
 // ExportedMember is a member and the data directory for its etcd.
@@ -135,5 +138,6 @@ func (r *Result) build(ctx context.Context, o Options, s *stagingDir, from quoru
 	if err != nil {
 		return fmt.Errorf("read the hard state: %w", err)
 	}
+	r.DroppedQuotas = m.Quotas().List()
 	return r.write(ctx, o, s, m, hard.GetTerm())
 }

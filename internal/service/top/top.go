@@ -12,6 +12,7 @@ import (
 
 	"github.com/keelson-db/keelson/internal/pb/keelsonpb"
 	"github.com/keelson-db/keelson/internal/service/meter"
+	"github.com/keelson-db/keelson/internal/service/throttle"
 	"github.com/keelson-db/keelson/internal/service/watch"
 	"github.com/keelson-db/keelson/internal/state/membership"
 	"github.com/keelson-db/keelson/internal/state/mvcc"
@@ -28,10 +29,11 @@ const (
 
 // Sources are where the load of a member is known.
 type Sources struct {
-	Meter   *meter.Meter
-	Hub     *watch.Hub
-	Members *membership.Table
-	Store   *mvcc.Store
+	Meter    *meter.Meter
+	Throttle *throttle.Throttle
+	Hub      *watch.Hub
+	Members  *membership.Table
+	Store    *mvcc.Store
 }
 
 // Top returns what causes the load of this member. The caller must be root while authentication is enabled.
@@ -58,6 +60,8 @@ func (s Sources) Top(r *keelsonpb.TopRequest) *keelsonpb.TopResponse {
 		Prefixes: first(rows, slices.Collect(maps.Values(l.prefixes)), func(p *keelsonpb.PrefixLoad) float64 { return cost(p.Load) + p.HistoryBytes/bytesPerCost }),
 		Clients:  first(rows, slices.Collect(maps.Values(l.clients)), func(c *keelsonpb.ClientLoad) float64 { return cost(c.Load) }),
 		Watchers: first(rows, l.watchers, watcherCost),
+		Quotas:   s.Throttle.Quotas(),
+		HeldBack: first(rows, s.Throttle.HeldBack(), func(h *keelsonpb.HeldBack) float64 { return float64(h.Requests) }),
 	}
 }
 
