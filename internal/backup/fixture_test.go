@@ -215,6 +215,8 @@ func (m *testMember) randomOp() command.Op {
 		return &pb.LeaseGrantRequest{ID: int64(m.rng.IntN(3) + 1), TTL: 60}
 	case n == 5:
 		return &command.LeaseRevoke{IDs: []int64{int64(m.rng.IntN(3) + 1)}}
+	case n == 7:
+		return &pb.PutRequest{Key: key, Value: fmt.Appendf(nil, "large %3000d", m.rng.Uint32())}
 	case n == 6:
 		return &pb.PutRequest{Key: key, Value: []byte("leased"), Lease: int64(m.rng.IntN(3) + 1)}
 	}

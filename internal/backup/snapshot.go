@@ -46,7 +46,7 @@ func createSnapshot(ctx context.Context, store blob.Store, m *state.Machine, add
 	return s, err
 }
 
-// addLiveState is addState without the rows of the archive, which it does not read.
+// addLiveState is addState without the rows of the archive, of which it reads only the large records.
 func addLiveState(ctx context.Context, w *rowWriter, view *state.View) error {
 	began, n := time.Now(), 0
 	for after, more := []byte(nil), true; more; {
@@ -57,6 +57,10 @@ func addLiveState(ctx context.Context, w *rowWriter, view *state.View) error {
 		for more = false; err == nil && rows.Next(); {
 			if after, more = storage.ArchiveEnd(rows.Key()); more {
 				break
+			}
+			var archived bool
+			if archived, err = rows.Archived(); archived || err != nil {
+				continue
 			}
 			err = w.add(rows.Key(), rows.Value())
 			if n += len(rows.Key()) + len(rows.Value()); n >= restBytes {

@@ -122,6 +122,7 @@ func Open(e *storage.Engine, o mvcc.Options) (*Machine, error) {
 	if m.kv, err = mvcc.Open(e, o); err != nil {
 		return nil, err
 	}
+	m.useFormats()
 	for key, id := range m.kv.Leased {
 		m.leases.Attach(lease.ID(id), key)
 	}

@@ -119,6 +119,13 @@ func writeLevel(b *storage.Batch, level uint32) {
 // Level returns the feature level that the cluster has reached; see command.Level.
 func (m *Machine) Level() uint32 { return m.level.Load() }
 
+// useFormats lets the store write the formats of the cluster's feature level.
+func (m *Machine) useFormats() {
+	if m.Level() >= command.LargeRecords {
+		m.kv.SeparateLargeRecords()
+	}
+}
+
 // raiseLevel raises the feature level. It never lowers it, because the features of a level may be in use.
 func (m *Machine) raiseLevel(level uint32) error {
 	if level > command.Level {
@@ -127,6 +134,7 @@ func (m *Machine) raiseLevel(level uint32) error {
 	if level > m.Level() {
 		writeLevel(m.batch, level)
 		m.level.Store(level)
+		m.useFormats()
 	}
 	return nil
 }

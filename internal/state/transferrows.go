@@ -9,6 +9,7 @@ import (
 // Rows iterates over the rows of a View from which another member builds its state, in the order of their keys. One
 // goroutine uses it. It holds memory and files and must be closed.
 type Rows struct {
+	reader  storage.Reader
 	it      *storage.Iter
 	after   []byte
 	started bool
@@ -22,7 +23,7 @@ func (v *View) Rows(after []byte) (*Rows, error) {
 	if err != nil {
 		return nil, fmt.Errorf("read rows of the state: %w", err)
 	}
-	return &Rows{it: it, after: append(append([]byte(nil), after...), 0)}, nil
+	return &Rows{reader: v.reader, it: it, after: append(append([]byte(nil), after...), 0)}, nil
 }
 
 // Next moves to the next row and reports whether there is one. It also returns false on an error, which Close
@@ -50,6 +51,10 @@ func (r *Rows) Key() []byte { return r.it.Key() }
 
 // Value returns the value of the current row, valid until the next call of Next.
 func (r *Rows) Value() []byte { return r.it.Value() }
+
+// Archived reports whether the current row is a large record that belongs to the archive. storage.ArchiveEnd knows the archive's
+// other rows.
+func (r *Rows) Archived() (bool, error) { return storage.ArchivedLarge(r.reader, r.Key()) }
 
 // Close closes the iterator and returns the error that stopped it, if any.
 func (r *Rows) Close() error {

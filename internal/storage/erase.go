@@ -26,7 +26,7 @@ func (e *Engine) EraseVersions(ctx context.Context, purged func(user []byte, rev
 		return false, fmt.Errorf("erase versions: %w", err)
 	}
 	clean = true
-	for _, table := range [...]byte{tableRecord, tableReplaced, tableChange, tableRevision} {
+	for _, table := range [...]byte{tableRecord, tableLarge, tableReplaced, tableChange, tableRevision} {
 		keys, err := s.findDeleted(ctx, table, purged)
 		if err == nil && len(keys) > 0 {
 			clean, err = false, s.rewrite(ctx, keys)
@@ -43,6 +43,9 @@ func (s *pebbleStore) findDeleted(ctx context.Context, table byte, purged func([
 	size := 0
 	var value []byte
 	err = s.scan([]byte{table}, []byte{table + 1}, func(key, row []byte) error {
+		if table == tableReplaced && IsReference(skipUvarint(skipUvarint(row))) {
+			return ctx.Err() // it holds neither the key nor the value
+		}
 		user, rev, ok := versionOf(key, row)
 		if !ok {
 			return &DamagedError{Table: string(table), Key: bytes.Clone(key), Reason: "the row is not that of a version"}
@@ -77,6 +80,9 @@ func versionOf(key, row []byte) (user []byte, rev int64, ok bool) {
 	switch key[0] {
 	case tableReplaced: // time, author and a record, whose first field is the key
 		user, n := protowire.ConsumeBytes(skipUvarint(skipUvarint(skipUvarint(row))))
+		return user, rev, n > 0
+	case tableLarge:
+		user, n := protowire.ConsumeBytes(skipUvarint(row))
 		return user, rev, n > 0
 	case tableChange:
 		row = skipUvarint(row)

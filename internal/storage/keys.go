@@ -9,6 +9,7 @@ import (
 //
 //	'k' records    k · esc(user key) · ^rev(8) · ^sub(4)   encoded KeyValue, or empty for a tombstone
 //	'r' revisions  r · rev(8) · sub(4)                     flags(1) · prev rev · prev sub · length · crc(4) · time · author · user key
+//	'v' large      v · rev(8) · sub(4)                     encoded KeyValue, see large.go
 //	'l' leases     l · id(8)                               see package lease
 //	'n' members    n · id(8)                               see package membership
 //	'u' users      u · name                                see package rbac
@@ -24,6 +25,7 @@ const (
 	tableAuthor   = 'a'
 	tableChange   = 'h'
 	tableDeletion = 'd'
+	tableLarge    = 'v'
 	tableLease    = 'l'
 	tableMeta     = 'm'
 	tableMember   = 'n'

@@ -48,7 +48,11 @@ func TestRevisionRow(t *testing.T) {
 	r := Revision{PrevRev: 3, Value: Sum{Len: 14, CRC: 0x0816a228}, User: "a\x00b"}
 	authored := r
 	authored.Delete, authored.Time, authored.Author = true, 1_800_000_000_000, 300
+	large, holds := r, r
+	large.Large, holds.Holds = true, true
 	for want, r := range map[string]Revision{
+		"\x04\x03\x00\x0e\x08\x16\xa2\x28a\x00b":                                 large,
+		"\x08\x03\x00\x0e\x08\x16\xa2\x28a\x00b":                                 holds,
 		"\x00\x03\x00\x0e\x08\x16\xa2\x28a\x00b":                                 r,
 		"\x03\x03\x00\x0e\x08\x16\xa2\x28\x80\xa0\xf1\xc2\xb1\x34\xac\x02a\x00b": authored,
 	} {
@@ -59,7 +63,7 @@ func TestRevisionRow(t *testing.T) {
 			t.Errorf("read %+v, %v; want %+v", got, err, r)
 		}
 	}
-	for _, bad := range []string{"\x04\x03\x00\x0e\x08\x16\xa2\x28", "\x02\x03\x00\x0e\x08\x16\xa2\x28", "\x02\x03\x00\x0e\x08\x16\xa2\x28\x80", "\x02\x03\x00\x0e\x08\x16\xa2\x28\x05"} {
+	for _, bad := range []string{"\x10\x03\x00\x0e\x08\x16\xa2\x28", "\x02\x03\x00\x0e\x08\x16\xa2\x28", "\x02\x03\x00\x0e\x08\x16\xa2\x28\x80", "\x02\x03\x00\x0e\x08\x16\xa2\x28\x05"} {
 		if r, err := ParseRevision([]byte(bad)); err == nil {
 			t.Errorf("%x was read as %+v", bad, r)
 		}

@@ -105,6 +105,7 @@ func (o Options) pebbleOptions(e *Engine) *pebble.Options {
 		Logger:                      pebbleLogger{e},
 		EventListener:               e.eventListener(),
 	}
+	p.Experimental.SpanPolicyFunc = splitAtLarge
 	upper := *sstable.FastestCompression
 	upper.MinReductionPercent = minUpperReduction
 	for i := range p.Levels {

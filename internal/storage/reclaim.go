@@ -21,6 +21,7 @@ type Table byte
 // The tables that can become large.
 const (
 	Records           Table = tableRecord
+	LargeRecords      Table = tableLarge // of the versions and of the archive
 	Revisions         Table = tableRevision
 	ArchivedChanges   Table = tableChange
 	ArchivedRecords   Table = tableReplaced

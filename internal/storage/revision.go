@@ -14,12 +14,16 @@ const revisionKeyLen = 1 + 8 + 4
 const (
 	flagDelete   = 1 << 0
 	flagAuthored = 1 << 1 // the row has a time and an author
-	flagsKnown   = flagDelete | flagAuthored
+	flagLarge    = 1 << 2
+	flagHolds    = 1 << 3
+	flagsKnown   = flagDelete | flagAuthored | flagLarge | flagHolds
 )
 
 // Revision is a row of the revision index. It describes the change at one revision and sub-revision.
 type Revision struct {
 	Delete  bool
+	Large   bool  // the record is in the table of large records
+	Holds   bool  // only in the archive: the replaced version is a large record, which is removed with this change
 	PrevRev int64 // revision of the replaced version; 0 if the key did not exist
 	PrevSub int32
 	Time    int64  // of the write, in milliseconds since 1970; 0 if it was not recorded
@@ -66,6 +70,12 @@ func (r Revision) put(dst []byte) {
 	if r.Delete {
 		dst[0] = flagDelete
 	}
+	if r.Large {
+		dst[0] |= flagLarge
+	}
+	if r.Holds {
+		dst[0] |= flagHolds
+	}
 	n := 1 + binary.PutUvarint(dst[1:], uint64(r.PrevRev))
 	n += binary.PutUvarint(dst[n:], uint64(r.PrevSub))
 	n += binary.PutUvarint(dst[n:], r.Value.Len)
@@ -109,6 +119,7 @@ func SplitRevision(val []byte) (r Revision, user []byte, err error) {
 	}
 	r = Revision{
 		Delete: val[0]&flagDelete != 0, PrevRev: int64(rev), PrevSub: int32(sub),
+		Large: val[0]&flagLarge != 0, Holds: val[0]&flagHolds != 0,
 		Value: Sum{Len: size, CRC: binary.BigEndian.Uint32(rest[n:])},
 	}
 	rest = rest[n+sumLen:]

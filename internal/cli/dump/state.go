@@ -159,7 +159,7 @@ func (p *Printer) records(e *storage.Engine) error {
 			return fmt.Sprintf("%s at %d.%d deleted", p.quote(user), rev, sub)
 		}
 		kv := new(mvccpb.KeyValue)
-		if proto.Unmarshal(value, kv) != nil {
+		if record, err := new(storage.Resolver).Record(e, value); err != nil || proto.Unmarshal(record, kv) != nil {
 			return ""
 		}
 		line := fmt.Sprintf("%s at %d.%d = %s, created %d, version %d", p.quote(user), rev, sub, p.quote(kv.Value), kv.CreateRevision, kv.Version)

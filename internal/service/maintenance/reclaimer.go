@@ -51,12 +51,16 @@ type Reclaimer struct {
 
 	// The results of Store.Removed when the files were last rewritten. Run owns them.
 	versionsRemoved, historyRemoved int64
+	// The same for the files of large records, which hold both versions and history. RunLimit reads them, too.
+	large struct{ versions, history atomic.Int64 }
 }
 
 // NewReclaimer returns a Reclaimer with the given options.
 func NewReclaimer(o ReclaimerOptions) *Reclaimer {
 	r := &Reclaimer{opts: o, requests: make(chan chan error)}
 	r.versionsRemoved, r.historyRemoved = o.Store.Removed()
+	r.large.versions.Store(r.versionsRemoved)
+	r.large.history.Store(r.historyRemoved)
 	return r
 }
 
@@ -73,7 +77,7 @@ func (r *Reclaimer) Prepare(ctx context.Context) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, prepareTimeout)
 	defer cancel()
-	if err := r.reclaimHistory(ctx); !errors.Is(err, storage.ErrDiskSpace) {
+	if err := errors.Join(r.reclaimHistory(ctx), r.reclaimLarge(ctx, 0)); !errors.Is(err, storage.ErrDiskSpace) {
 		return errorUnlessDone(ctx, err)
 	}
 	return nil
@@ -115,10 +119,23 @@ func (r *Reclaimer) limitHistory() (room int64, err error) {
 		if err != nil {
 			return 0, err
 		}
+		large, err := r.opts.Engine.FileBytes(storage.LargeRecords)
+		if err != nil {
+			return 0, err
+		}
+		files += r.historyShare(large)
 		room = max(surplus+files, 0) / spareDivisor
 	}
 	r.opts.Store.SetHistoryRoom(room)
 	return room, nil
+}
+
+// historyShare estimates how much of the files of large records is history, kept or dropped (bytes).
+func (r *Reclaimer) historyShare(files int64) int64 {
+	kept := r.opts.Store.Stats()
+	_, removed := r.opts.Store.Removed()
+	history := kept.ArchiveBytes + removed - r.large.history.Load()
+	return min(history, int64(float64(files)*float64(history)/float64(max(history+kept.Bytes, 1))))
 }
 
 func (r *Reclaimer) historyFileBytes() (int64, error) {
@@ -196,7 +213,28 @@ func (r *Reclaimer) reclaim(ctx context.Context, versionsTolerated, historyToler
 			r.versionsRemoved = versions
 		}
 	}
-	return errors.Join(errs...)
+	// Dropped history is spread among the current large records. While space is ample, it has to outweigh them to be worth a rewrite.
+	return errors.Join(append(errs, r.reclaimLarge(ctx, min(versionsTolerated, max(historyTolerated, kept.Bytes))))...)
+}
+
+// reclaimLarge rewrites the files of large records if they have more garbage than is tolerated (bytes).
+func (r *Reclaimer) reclaimLarge(ctx context.Context, tolerated int64) error {
+	files, err := r.opts.Engine.FileBytes(storage.LargeRecords)
+	if err != nil {
+		return err
+	}
+	stats := r.opts.Store.Stats()
+	versions, history := r.opts.Store.Removed()
+	kept, removed := stats.Bytes+stats.ArchiveBytes, versions-r.large.versions.Load()+history-r.large.history.Load()
+	if garbage(files, kept, removed) <= max(tolerated, minGarbageBytes, stats.Bytes/garbageDivisor) {
+		return nil
+	}
+	if err := r.opts.Engine.Reclaim(ctx, storage.LargeRecords); err != nil {
+		return err
+	}
+	r.large.versions.Store(versions)
+	r.large.history.Store(history)
+	return nil
 }
 
 // garbage estimates the size of the deleted rows in files from what is kept and what was removed since the last rewrite (bytes).

@@ -134,12 +134,17 @@ func TestRetainedLogGivesWay(t *testing.T) {
 const historyBytes = 6 << 20
 
 // newHistory returns a member that has compacted historyBytes of versions and not removed them yet.
-func newHistory(t *testing.T, keep time.Duration) *fixture {
+// With storage.LargeRecords as their table they are stored apart from their keys.
+func newHistory(t *testing.T, keep time.Duration, table storage.Table) *fixture {
 	t.Helper()
 	w := newFixture(t)
 	var err error
 	policy := archive.Policy{Retentions: []archive.Retention{{Keep: keep.Milliseconds()}}, MaxBytes: math.MaxInt64}
-	if w.machine, err = state.Open(w.engine, mvcc.Options{Archive: policy}); err != nil {
+	o := mvcc.Options{Archive: policy}
+	if table != storage.LargeRecords {
+		o.LargeRecordBytes = math.MaxInt
+	}
+	if w.machine, err = state.Open(w.engine, o); err != nil {
 		t.Fatal(err)
 	}
 	applyAt := func(op any) {
@@ -186,13 +191,19 @@ func (w *fixture) wantFiles(table storage.Table, present bool) {
 }
 
 func TestDroppedHistoryFreesItsFiles(t *testing.T) {
+	testDroppedHistory(t, storage.ArchivedRecords)
+	testDroppedHistory(t, storage.LargeRecords)
+}
+
+func testDroppedHistory(t *testing.T, table storage.Table) {
+	t.Helper()
 	for _, c := range []struct {
 		free uint64
 		wait time.Duration
 	}{{ampleBytes, 5 * time.Minute}, {shortBytes, 2 * spaceInterval}, {fullBytes, 2 * spaceInterval}} {
 		t.Run(fmt.Sprint(c.free), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				w := newHistory(t, 4*time.Minute)
+				w := newHistory(t, 4*time.Minute, table)
 				disk, setFree := newDisk()
 				setFree(ampleBytes)
 				_, stop := w.startReclaimer(disk)
@@ -201,19 +212,25 @@ func TestDroppedHistoryFreesItsFiles(t *testing.T) {
 				if err := w.engine.Flush(); err != nil {
 					t.Fatal(err)
 				}
-				w.wantFiles(storage.ArchivedRecords, true)
+				w.wantFiles(table, true)
 				setFree(c.free)
 				pass(c.wait)
-				w.wantFiles(storage.ArchivedRecords, false)
+				w.wantFiles(table, false)
 			})
 		})
 	}
 }
 
 func TestDefragmentWaitsUntilSpaceIsFreed(t *testing.T) {
+	testDefragment(t, storage.Records)
+	testDefragment(t, storage.LargeRecords)
+}
+
+func testDefragment(t *testing.T, table storage.Table) {
+	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
-		w := newHistory(t, 0)
-		w.wantFiles(storage.Records, true)
+		w := newHistory(t, 0, table)
+		w.wantFiles(table, true)
 		disk, _ := newDisk()
 		r, stop := w.startReclaimer(disk)
 		defer stop()
@@ -223,6 +240,6 @@ func TestDefragmentWaitsUntilSpaceIsFreed(t *testing.T) {
 		if size := w.machine.KV().Bytes(); size > kilobyte {
 			t.Errorf("the database has %d bytes", size)
 		}
-		w.wantFiles(storage.Records, false)
+		w.wantFiles(table, false)
 	})
 }

@@ -152,6 +152,8 @@ type Replaced struct {
 	Time   int64 // when it was written, as in storage.Revision
 	Author uint32
 	Record []byte
+	// LargeBytes, for Add, replaces Record by the size of a large record. The archive refers to it, and removes it in the end.
+	LargeBytes int
 }
 
 // Add adds a change to a batch, and the record that it replaced, if there is one. It returns the size by which the archive
@@ -159,9 +161,12 @@ type Replaced struct {
 func (a *Archive) Add(b *storage.Batch, at Position, change storage.Revision, old *Replaced) (size int64) {
 	size = int64(len(change.User)) + changeOverhead
 	if old != nil {
-		size += int64(len(old.Record))
-		row := binary.AppendUvarint(make([]byte, 0, 16+len(old.Record)), uint64(old.Time))
+		size += int64(len(old.Record) + old.LargeBytes)
+		row := binary.AppendUvarint(make([]byte, 0, 32+len(old.Record)), uint64(old.Time))
 		row = append(binary.AppendUvarint(row, uint64(old.Author)), old.Record...)
+		if change.Holds = old.LargeBytes > 0; change.Holds {
+			row = storage.AppendReference(row, change.PrevRev, change.PrevSub)
+		}
 		b.Set(storage.AppendReplacedKey(nil, at.Rev, at.Sub), row)
 	}
 	if change.Delete {
@@ -329,14 +334,22 @@ func (e *expiry) remove(from Position, judge func(Change) verdict) (next Positio
 	return next, nil
 }
 
-func (e *expiry) removeChange(c Change) {
-	e.b.Delete(storage.AppendChangeKey(nil, c.At.Rev, c.At.Sub))
+// deleteChange adds the deletion of all rows of a change to a batch.
+func deleteChange(b *storage.Batch, c Change) {
+	b.Delete(storage.AppendChangeKey(nil, c.At.Rev, c.At.Sub))
 	if c.PrevRev > 0 {
-		e.b.Delete(storage.AppendReplacedKey(nil, c.At.Rev, c.At.Sub))
+		b.Delete(storage.AppendReplacedKey(nil, c.At.Rev, c.At.Sub))
+	}
+	if c.Holds {
+		b.DeleteLarge(c.PrevRev, c.PrevSub)
 	}
 	if c.Delete {
-		e.b.Delete(storage.AppendDeletionKey(nil, c.User, c.At.Rev, c.At.Sub))
+		b.Delete(storage.AppendDeletionKey(nil, c.User, c.At.Rev, c.At.Sub))
 	}
+}
+
+func (e *expiry) removeChange(c Change) {
+	deleteChange(e.b, c)
 	e.removed += c.size
 	k := find(e.a.keepers, c.User)
 	k.floor = max(k.floor, c.At.Rev)

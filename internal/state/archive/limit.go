@@ -16,7 +16,8 @@ func (a *Archive) Limit() int64 { return min(a.room.Load(), a.maxBytes) }
 // Dropped returns the size of all changes that were removed since Open. It is safe for concurrent use.
 func (a *Archive) Dropped() int64 { return a.dropped.Load() }
 
-// clear removes all changes. Unlike removing them one by one, this needs next to no disk space.
+// clear removes all changes. Unlike removing them one by one, this needs next to no disk space: some bytes for each
+// large record.
 func (a *Archive) clear() error {
 	newest, err := newestRev(a.engine)
 	if err != nil {
@@ -27,6 +28,15 @@ func (a *Archive) clear() error {
 	}
 	b := a.engine.NewBatch()
 	defer b.Close()
+	err = eachChange(a.engine, Position{}, maxPosition, func(c Change) error {
+		if c.Holds {
+			b.DeleteLarge(c.PrevRev, c.PrevSub)
+		}
+		return nil
+	})
+	if err != nil {
+		return fmt.Errorf("remove history: %w", err)
+	}
 	b.Clear(storage.ArchivedChanges)
 	b.Clear(storage.ArchivedRecords)
 	b.Clear(storage.ArchivedDeletions)

@@ -132,11 +132,7 @@ func (a *Archive) Purge(list Purges, from Position, maxRows int) (next Position,
 		}
 		maxRows--
 		if list.Covers(c.User, c.At.Rev) {
-			b.Delete(storage.AppendChangeKey(nil, c.At.Rev, c.At.Sub))
-			b.Delete(storage.AppendReplacedKey(nil, c.At.Rev, c.At.Sub))
-			if c.Delete {
-				b.Delete(storage.AppendDeletionKey(nil, c.User, c.At.Rev, c.At.Sub))
-			}
+			deleteChange(b, c)
 			removed += c.size
 		}
 		return nil

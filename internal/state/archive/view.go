@@ -100,7 +100,11 @@ func (v *View) Replaced(at Position) (old Replaced, ok bool, err error) {
 	row := storage.NewRowReader("archived records", key, value)
 	old.Time, old.Author = int64(row.Uvarint()), uint32(row.Uvarint())
 	old.Record = row.Rest()
-	return old, true, row.End()
+	if err := row.End(); err != nil {
+		return Replaced{}, false, err
+	}
+	old.Record, err = new(storage.Resolver).Record(v.r, old.Record)
+	return old, err == nil, err
 }
 
 // LastDeletion returns the newest archived deletion of a key before a position; ok is false if there is none.

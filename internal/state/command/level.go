@@ -25,6 +25,9 @@ const Purges = 5
 // Quotas is the level from which on prefixes and users can have quotas.
 const Quotas = 6
 
+// LargeRecords is the level from which on large records are stored apart from their keys.
+const LargeRecords = 6
+
 // levelOf returns the level that introduced a kind of command.
 func levelOf(k Kind) uint32 {
 	switch {

@@ -41,6 +41,8 @@ type Event struct {
 	item *Item
 	// addedToRing is set if the event was added to the ring, which counts its bytes.
 	addedToRing bool
+	// prevLarge is set if the record at Prev is known to be a large one.
+	prevLarge bool
 }
 
 // Create reports whether the event is a put that created its key.

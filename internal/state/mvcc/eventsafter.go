@@ -72,7 +72,7 @@ func (s *Store) loadEvent(row Row) (*Event, error) {
 		e.Time = row.Time
 		return e, nil
 	}
-	kv, ok, err := s.readRecord(key, row.Pos, 0)
+	kv, ok, err := s.readVersion(key, row.Pos, row.large, 0)
 	if err != nil {
 		return nil, err
 	}
@@ -105,7 +105,7 @@ func (s *Store) PrevKV(e *Event) (kv []byte, ok bool, err error) {
 	if at == (Pos{}) {
 		return nil, false, nil
 	}
-	return s.readRecord(e.Key, at, 0)
+	return s.readVersion(e.Key, at, e.prevLarge && at == e.Prev, 0)
 }
 
 // Frame returns the event as an encoded field "events" of a WatchResponse, including tag and length, with or

@@ -20,6 +20,7 @@ type fetcher struct {
 	want       []byte
 	positioned bool // the iterator is at or before the expected position of the next key
 
+	large   storage.Resolver
 	scratch []byte // records of the leaf that is being cached
 }
 
@@ -71,7 +72,7 @@ func (f *fetcher) record(it *Item) ([]byte, error) {
 // readFrame reads an item's record as a field "kvs", with one allocation.
 func (s *Store) readFrame(it *Item) ([]byte, error) {
 	const pad = 1 + binary.MaxVarintLen32
-	buf, ok, err := s.readRecord(it.Key, it.Pos(), pad)
+	buf, ok, err := s.readVersion(it.Key, it.Pos(), it.large, pad)
 	if err != nil {
 		return nil, err
 	}
@@ -89,6 +90,10 @@ func (s *Store) readFrame(it *Item) ([]byte, error) {
 // in the next row, or a few rows later behind superseded versions and deleted keys, so seek tries some steps
 // first.
 func (f *fetcher) seek(it *Item) ([]byte, error) {
+	if it.large {
+		f.want = storage.AppendReference(f.want[:0], int64(it.Mod), it.Sub)
+		return f.large.Record(f.s.engine, f.want)
+	}
 	if f.it == nil {
 		lower, upper := f.sp.bounds()
 		iter, err := f.s.engine.Iter(lower, upper)
@@ -124,5 +129,5 @@ func (f *fetcher) seek(it *Item) ([]byte, error) {
 	if len(kv) == 0 {
 		return nil, missingRecordError(it.Key)
 	}
-	return kv, nil
+	return f.large.Record(f.s.engine, kv)
 }

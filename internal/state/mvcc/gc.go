@@ -169,8 +169,12 @@ func (s *Store) gcRows(b *storage.Batch, maxKeys int) (removed int, bytes int64,
 				return err
 			}
 		}
-		if err := s.archiveChange(b, row, old, kept); err != nil {
+		held, err := s.archiveChange(b, row, old, kept)
+		if err != nil {
 			return err
+		}
+		if kept && old.large && !held {
+			b.DeleteLarge(int64(prev.Rev), prev.Sub)
 		}
 		if kept {
 			b.DeleteRecord(user, int64(prev.Rev), prev.Sub)
@@ -197,28 +201,31 @@ func (s *Store) gcRows(b *storage.Batch, maxKeys int) (removed int, bytes int64,
 }
 
 // archiveChange adds a change that GC passes for the first time to the archive, with the version that it replaced. A version
-// that was replaced within its own revision was never visible, and is left out.
-func (s *Store) archiveChange(b *storage.Batch, row Row, old recordSize, kept bool) (err error) {
+// that was replaced within its own revision was never visible, and is left out. held reports that the archive has taken over a
+// large record, which stays where it is.
+func (s *Store) archiveChange(b *storage.Batch, row Row, old recordSize, kept bool) (held bool, err error) {
 	c, at := &s.gc, archive.Position{Rev: int64(row.Pos.Rev), Sub: row.Pos.Sub}
 	if row.Pos.Rev <= c.archived || !c.archive.Keeps(unsafeString(row.Key), at.Rev, row.Time, int64(c.newest-row.Pos.Rev)) {
-		return nil
+		return false, nil
 	}
 	if row.Pos.Rev == c.archived+1 { // GC may have stopped within this revision
 		if known, err := c.archive.Has(at); known || err != nil {
-			return err
+			return false, err
 		}
 	}
 	var replaced *archive.Replaced
 	if kept && row.Prev.Rev < row.Pos.Rev {
-		replaced = &archive.Replaced{Time: old.time, Author: old.author, Record: s.pub.Load().hist.replacedRecord(row.Pos)}
-		if replaced.Record == nil {
+		replaced = &archive.Replaced{Time: old.time, Author: old.author}
+		if held = old.large; held {
+			replaced.LargeBytes = int(old.len)
+		} else if replaced.Record = s.pub.Load().hist.replacedRecord(row.Pos); replaced.Record == nil {
 			if replaced.Record, _, err = s.readRecord(unsafeString(row.Key), row.Prev, 0); err != nil {
-				return err
+				return false, err
 			}
 		}
 	}
 	c.grown += c.archive.Add(b, at, row.revision(), replaced)
-	return nil
+	return held, nil
 }
 
 // ExpireHistory removes from the archive what is older than its retention; see archive.Archive. Only the goroutine that calls

@@ -46,9 +46,20 @@ func (v *HistoryView) Rows(yield func(Row) error) error { return eachRow(v.r, -1
 // it.
 func (v *HistoryView) Records(yield func(at Pos, record []byte) error) error {
 	lower, upper := span{kind: spanFrom}.bounds()
-	return v.r.ScanTables(lower, upper, func(key, record []byte) error {
+	err := v.r.ScanTables(lower, upper, func(key, record []byte) error {
 		_, rev, sub, good := storage.SplitRecordKey(key)
-		if !good || Rev(rev) > v.Rev || len(record) == 0 {
+		if !good || Rev(rev) > v.Rev || len(record) == 0 || storage.IsReference(record) {
+			return nil
+		}
+		return yield(Pos{Rev(rev), sub}, record)
+	})
+	if err != nil {
+		return err
+	}
+	lower, upper = storage.LargeRecords.Bounds()
+	return v.r.ScanTables(lower, upper, func(key, record []byte) error {
+		rev, sub, good := storage.ParseLargeKey(key)
+		if !good || Rev(rev) > v.Rev {
 			return nil
 		}
 		return yield(Pos{Rev(rev), sub}, record)
@@ -62,9 +73,8 @@ func (v *HistoryView) Value(dst []byte, at Pos, del bool, key []byte, sum storag
 	if del {
 		dst = appendBytes(dst, tagKey, key)
 	} else {
-		var space [128]byte
 		var err error
-		dst, ok, err = v.r.Get(storage.AppendRecordKey(space[:0], unsafeString(key), int64(at.Rev), at.Sub), dst)
+		dst, ok, err = storage.GetRecord(v.r, unsafeString(key), int64(at.Rev), at.Sub, dst)
 		if err != nil {
 			return dst, fmt.Errorf("read record: %w", err)
 		}

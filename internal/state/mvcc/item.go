@@ -16,6 +16,7 @@ type Item struct {
 	// use the event that they got.
 	event atomic.Pointer[Event]
 	Sub   int32
+	large bool // the record is known to be a large one
 }
 
 // Pos is the position of the item's newest version.

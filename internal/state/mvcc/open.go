@@ -61,7 +61,7 @@ func Open(e *storage.Engine, o Options) (*Store, error) {
 	return s, nil
 }
 
-// loadIndex builds the index with one scan over the records. It copies no values.
+// loadIndex builds the index with one scan over the records. It copies no values and reads no large ones.
 func loadIndex(e *storage.Engine) (b *IndexBuilder, err error) {
 	it, err := e.Iter(span{kind: spanFrom}.bounds())
 	if err != nil {
@@ -93,11 +93,13 @@ func decodeItem(key, val []byte) (it *Item, shared []byte, err error) {
 	if len(val) == 0 {
 		return nil, shared, nil
 	}
-	r, ok := decodeRecord(val)
+	r, ok := decodeRecord(storage.RecordHead(val))
 	if !ok || r.mod != Rev(rev) {
 		return nil, nil, &storage.DamagedError{Table: "records", Key: bytes.Clone(key), Reason: "the record cannot be read"}
 	}
-	return &Item{Key: string(r.key), Create: r.create, Mod: r.mod, Sub: sub, Version: r.version, Lease: r.lease}, shared, nil
+	it = &Item{Key: string(r.key), Create: r.create, Mod: r.mod, Sub: sub, Version: r.version, Lease: r.lease}
+	it.large = storage.IsReference(val)
+	return it, shared, nil
 }
 
 // skipVersions moves the iterator past all versions of the key with the given shared part. It may change the

@@ -48,6 +48,7 @@ func (w *modelFixture) open() {
 	}
 	w.store, err = Open(e, o)
 	w.must(err)
+	w.store.largeFrom = []int{0, 1, 1, largeRecordBytes}[w.rng.IntN(4)] // restarts mix the forms
 }
 
 // buildIndex builds the index as a restore does, which passes on all rows.
@@ -342,6 +343,7 @@ func (w *modelFixture) createdInSameCommand(e *Event) bool {
 }
 
 func (w *modelFixture) runGC() {
+	defer checkLargeRecords(w.t, w.engine)
 	for {
 		_, done, err := w.store.GC(context.Background(), 1+w.rng.IntN(10))
 		w.must(err)

@@ -237,6 +237,7 @@ func (s *Store) scanStored(ctx context.Context, sp span, rev Rev, yield func(key
 		}
 	}()
 	var shared, user, want []byte
+	var large storage.Resolver
 	it.First()
 	for rows := 0; it.Valid(); rows++ {
 		if rows%checkEvery == checkEvery-1 && ctx.Err() != nil {
@@ -257,8 +258,8 @@ func (s *Store) scanStored(ctx context.Context, sp span, rev Rev, yield func(key
 			if !ok {
 				return &storage.DamagedError{Table: "records", Key: bytes.Clone(it.Key()), Reason: "the key is not escaped"}
 			}
-			if !yield(unsafeString(key), kv) {
-				return nil
+			if kv, err = large.Record(s.engine, kv); err != nil || !yield(unsafeString(key), kv) {
+				return err
 			}
 		}
 		shared = append(shared[:0], part...)

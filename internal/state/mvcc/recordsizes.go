@@ -18,6 +18,7 @@ type recordSize struct {
 	sub    int32
 	len    uint32
 	author uint32
+	large  bool
 }
 
 // newRecordSizes returns a cache for a pass over the given number of revisions.
@@ -38,7 +39,7 @@ func (r recordSizes) slot(p Pos) *recordSize {
 
 func (r recordSizes) put(row Row) {
 	if len(r) > 0 && row.Value.Len <= math.MaxUint32 {
-		*r.slot(row.Pos) = recordSize{row.Pos.Rev, row.Time, row.Pos.Sub, uint32(row.Value.Len), row.Author}
+		*r.slot(row.Pos) = recordSize{row.Pos.Rev, row.Time, row.Pos.Sub, uint32(row.Value.Len), row.Author, row.large}
 	}
 }
 

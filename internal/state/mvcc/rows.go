@@ -17,6 +17,7 @@ type Row struct {
 	Time   int64       // of the write, in milliseconds since 1970; 0 if it was not recorded
 	Author uint32      // number of the author, for state.Authors; 0 if it was not recorded
 	Key    []byte      // valid only until the next row
+	large  bool        // the record is stored as a large one
 }
 
 // revision returns the row as package storage encodes it.
@@ -86,7 +87,7 @@ func newestRow(r storage.Reader, upTo Rev) (newest Rev, err error) {
 
 func decodeRow(at Pos, val []byte) (Row, error) {
 	r, user, err := storage.SplitRevision(val)
-	return Row{at, r.Delete, Pos{Rev(r.PrevRev), r.PrevSub}, r.Value, r.Time, r.Author, user}, err
+	return Row{at, r.Delete, Pos{Rev(r.PrevRev), r.PrevSub}, r.Value, r.Time, r.Author, user, r.Large}, err
 }
 
 // Row returns the row of a version, with its time and author. ok is false if there is none or GC has removed it, which keeps

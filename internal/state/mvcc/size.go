@@ -26,7 +26,7 @@ func (s *Store) storedVersion(at Pos) (v recordSize, ok bool, err error) {
 		return recordSize{}, false, err
 	}
 	row, _, err := storage.SplitRevision(val)
-	v = recordSize{rev: at.Rev, sub: at.Sub, time: row.Time, author: row.Author}
+	v = recordSize{rev: at.Rev, sub: at.Sub, time: row.Time, author: row.Author, large: row.Large}
 	if !row.Delete {
 		v.len = uint32(row.Value.Len)
 	}

@@ -20,7 +20,9 @@ func sizeOfRows(t testing.TB, e *storage.Engine) (sum int64) {
 	for ok := it.First(); ok; ok = it.Next() {
 		shared, _, _, _ := storage.SplitRecordKey(it.Key())
 		user, _ := storage.UserKey(shared, nil)
-		sum += VersionCost(string(user), len(it.Value()))
+		record, err := new(storage.Resolver).Record(e, it.Value())
+		mustSucceed(t, err)
+		sum += VersionCost(string(user), len(record))
 	}
 	if err := it.Close(); err != nil {
 		t.Fatal(err)

@@ -14,6 +14,8 @@ type Options struct {
 	HistoryBytes   int64
 	HistoryEvents  int
 	LeafCacheBytes int64
+	// LargeRecordBytes is the size from which a record is stored apart from its key; see SeparateLargeRecords.
+	LargeRecordBytes int
 	// HashCompactions makes the store compute the hash of every compaction when it has finished, regardless
 	// of the number of keys.
 	HashCompactions bool
@@ -57,11 +59,12 @@ type Store struct {
 	pub atomic.Pointer[published]
 	gen atomic.Pointer[generation]
 
-	writing  sync.Mutex // held from Begin to Publish, and by TrimHistory
-	writer   Writer     // reused for each group
-	gc       collector
-	hashes   hashes
-	combiner func() *storage.SumCombiner // created at first use
+	writing   sync.Mutex // held from Begin to Publish, and by TrimHistory
+	writer    Writer     // reused for each group
+	largeFrom int        // size from which the writer stores a record as a large one (bytes); 0 for never
+	gc        collector
+	hashes    hashes
+	combiner  func() *storage.SumCombiner // created at first use
 
 	chunks     sync.Pool // of *chunk
 	leafCache  leafCache
@@ -124,7 +127,7 @@ func (s *Store) itemRecord(it *Item) ([]byte, error) {
 	if e := it.event.Load(); e != nil {
 		return e.KV, nil
 	}
-	kv, ok, err := s.readRecord(it.Key, it.Pos(), 0)
+	kv, ok, err := s.readVersion(it.Key, it.Pos(), it.large, 0)
 	if err != nil {
 		return nil, err
 	}
@@ -142,6 +145,9 @@ func (s *Store) readRecord(key string, at Pos, pad int) (buf []byte, ok bool, er
 	buf, ok, err = s.engine.GetPadded(k, pad)
 	if err != nil {
 		return nil, false, fmt.Errorf("read record: %w", err)
+	}
+	if ok && storage.IsReference(buf[pad:]) {
+		return s.readLarge(at, pad)
 	}
 	return buf, ok && len(buf) > pad, nil
 }

@@ -109,6 +109,7 @@ func (t *Tx) Delete(key, end []byte) (deleted []*Item) {
 func (w *Writer) addEvent(e *Event, old *Item) {
 	e.addedToRing, e.Time = true, w.time
 	if old != nil {
+		e.prevLarge = old.large
 		if was := old.event.Load(); was != nil {
 			e.prevKV = was.KV
 			if was.Pos.Rev == e.Pos.Rev {
@@ -122,10 +123,10 @@ func (w *Writer) addEvent(e *Event, old *Item) {
 	if !e.Delete {
 		rec = e.KV
 	}
-	w.b.SetRecord(e.Key, int64(e.Pos.Rev), e.Pos.Sub, rec)
+	large := w.setRecord(e, rec)
 	w.b.SetRevision(int64(e.Pos.Rev), e.Pos.Sub, storage.Revision{
 		Delete: e.Delete, PrevRev: int64(e.Prev.Rev), PrevSub: e.Prev.Sub, Value: e.sum(), User: e.Key,
-		Time: w.time, Author: w.author,
+		Time: w.time, Author: w.author, Large: large,
 	})
 	w.written += VersionCost(e.Key, len(rec))
 	w.pending = append(w.pending, e)

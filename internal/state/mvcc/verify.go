@@ -30,8 +30,7 @@ func (s *Store) Verify(from Pos, upTo Rev, maxBytes int64) (next Pos, read int64
 
 // checkRecord reports whether the stored record of a version matches its row. It returns the record in buf.
 func (s *Store) checkRecord(buf []byte, row Row) ([]byte, bool, error) {
-	var space [128]byte
-	buf, ok, err := s.engine.Get(storage.AppendRecordKey(space[:0], unsafeString(row.Key), int64(row.Pos.Rev), row.Pos.Sub), buf)
+	buf, ok, err := storage.GetRecord(s.engine, unsafeString(row.Key), int64(row.Pos.Rev), row.Pos.Sub, buf)
 	if err != nil || !ok || row.Delete && len(buf) > 0 {
 		return buf, false, err
 	}

@@ -58,6 +58,7 @@ func (v *HistoryView) Versions(key []byte, before Rev, yield func(Version) bool)
 		return fmt.Errorf("read versions: %w", err)
 	}
 	last, more := Pos{v.Rev, math.MaxInt32}, true
+	var large storage.Resolver
 	for ok := it.First(); ok && more && err == nil; ok = it.Next() {
 		_, rev, sub, _ := storage.SplitRecordKey(it.Key())
 		if Rev(rev) > v.Rev {
@@ -65,9 +66,9 @@ func (v *HistoryView) Versions(key []byte, before Rev, yield func(Version) bool)
 		}
 		last = Pos{Rev(rev), sub}
 		if last.Rev < before {
-			var row Row
-			row, _, err = v.row(last)
-			more = yield(Version{last, len(it.Value()) == 0, it.Value(), row.Time, row.Author})
+			var one Version
+			one, err = v.storedVersion(last, it.Value(), &large)
+			more = err == nil && yield(one)
 		}
 	}
 	if cerr := it.Close(); err == nil {
@@ -80,6 +81,16 @@ func (v *HistoryView) Versions(key []byte, before Rev, yield func(Version) bool)
 		return fmt.Errorf("read versions: %w", err)
 	}
 	return nil
+}
+
+// storedVersion returns the version at a position from its row in the table of records.
+func (v *HistoryView) storedVersion(at Pos, stored []byte, large *storage.Resolver) (Version, error) {
+	record, err := large.Record(v.r, stored)
+	if err != nil {
+		return Version{}, err
+	}
+	row, _, err := v.row(at)
+	return Version{at, len(record) == 0, record, row.Time, row.Author}, err
 }
 
 // VersionsAt yields the version that each key had at a revision, in key order, without deleted keys. The revision must not be below
@@ -95,6 +106,7 @@ func (v *HistoryView) VersionsAt(rev Rev, yield func(Version) error) (err error)
 		}
 	}()
 	var last []byte // the key whose version was found, as in the engine
+	var large storage.Resolver
 	for ok := it.First(); ok; ok = it.Next() {
 		shared, at, sub, good := storage.SplitRecordKey(it.Key())
 		if !good {
@@ -107,12 +119,11 @@ func (v *HistoryView) VersionsAt(rev Rev, yield func(Version) error) (err error)
 		if len(it.Value()) == 0 {
 			continue
 		}
-		pos := Pos{Rev(at), sub}
-		row, _, err := v.row(pos)
+		one, err := v.storedVersion(Pos{Rev(at), sub}, it.Value(), &large)
 		if err != nil {
 			return fmt.Errorf("read versions: %w", err)
 		}
-		if err := yield(Version{Pos: pos, Record: it.Value(), Time: row.Time, Author: row.Author}); err != nil {
+		if err := yield(one); err != nil {
 			return err
 		}
 	}
@@ -167,7 +178,7 @@ func (v *HistoryView) row(at Pos) (r Row, ok bool, err error) {
 
 func archivedRow(c archive.Change) Row {
 	return Row{
-		Pos{Rev(c.At.Rev), c.At.Sub}, c.Delete, Pos{Rev(c.PrevRev), c.PrevSub}, c.Value, c.Time, c.Author, []byte(c.User),
+		Pos{Rev(c.At.Rev), c.At.Sub}, c.Delete, Pos{Rev(c.PrevRev), c.PrevSub}, c.Value, c.Time, c.Author, []byte(c.User), false,
 	}
 }
 
@@ -179,8 +190,7 @@ func (v *HistoryView) Load(key string, at, next Pos) (Version, error) {
 		return Version{}, err
 	}
 	if ok {
-		row, _, err := v.row(at)
-		return Version{at, len(record) == 0, record, row.Time, row.Author}, err
+		return v.storedVersion(at, record, new(storage.Resolver))
 	}
 	old, ok, err := v.archive.Replaced(archive.Position{Rev: int64(next.Rev), Sub: next.Sub})
 	if err == nil && !ok {

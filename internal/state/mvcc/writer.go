@@ -19,6 +19,7 @@ type Writer struct {
 	pending   []*Event     // changes of this group, in order
 	time      int64        // see SetAuthor
 	author    uint32
+	head      []byte // memory for setRecord
 	tx        Tx
 	open      bool
 	sealed    bool // Finish was called

@@ -142,7 +142,8 @@ func (p *process) open() error {
 	if p.engine, err = storage.Open(storage.Options{Memory: m.state}); err != nil {
 		return fmt.Errorf("open the state: %w", err)
 	}
-	machine, err := state.Open(p.engine, mvcc.Options{HistoryEvents: 64, Archive: m.historyPolicy()})
+	const large = 18 // bytes; the clients' records have about as many, so that both forms occur
+	machine, err := state.Open(p.engine, mvcc.Options{HistoryEvents: 64, LargeRecordBytes: large, Archive: m.historyPolicy()})
 	if err != nil {
 		return fmt.Errorf("open the state: %w", err)
 	}
