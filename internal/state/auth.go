@@ -9,6 +9,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"github.com/keelson-db/keelson/internal/state/command"
+	"github.com/keelson-db/keelson/internal/state/permit"
 	"github.com/keelson-db/keelson/internal/state/rbac"
 )
 
@@ -24,7 +25,7 @@ func (m *Machine) checkPermissions(by command.Identity, op command.Op) error {
 	if r, ok := op.(*command.LeaseRevoke); ok && r.Expired {
 		return nil // proposed by the leader's lessor
 	}
-	return authorizer{view: m.auth.Working(), leases: m.leases}.authorize(rbac.Identity{User: by.User, Rev: by.AuthRev}, op)
+	return permit.Check(m.auth.Working(), m.leases, rbac.Identity{User: by.User, Rev: by.AuthRev}, op)
 }
 
 // applyAuth executes a command that concerns users and roles.
@@ -97,4 +98,12 @@ func PermissionOf(p *authpb.Permission) rbac.Permission {
 		Read: both || p.PermType == authpb.Permission_READ, Write: both || p.PermType == authpb.Permission_WRITE,
 		Key: p.Key, End: p.RangeEnd,
 	}
+}
+
+// Authorize reports whether a user may execute an API request, as a nil error or the reason for the refusal.
+// It uses the published users and roles and the same rules as commands when they are applied. A read must pin
+// its view of the keys before it calls Authorize: published users and roles are never older than published
+// keys.
+func (m *Machine) Authorize(by rbac.Identity, request any) error {
+	return permit.Check(m.auth.View(), m.leases, by, request)
 }

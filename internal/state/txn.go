@@ -6,6 +6,7 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
+	"github.com/keelson-db/keelson/internal/state/condition"
 	"github.com/keelson-db/keelson/internal/state/mvcc"
 )
 
@@ -17,8 +18,8 @@ type txnPath struct {
 	nested    []txnPath // one for each op that is a transaction, in order
 }
 
-func compareToPath(look reader, r *pb.TxnRequest) (txnPath, error) {
-	ok, err := evalCompares(look, r.Compare)
+func compareToPath(look condition.Reader, r *pb.TxnRequest) (txnPath, error) {
+	ok, err := condition.All(look, r.Compare)
 	if err != nil {
 		return txnPath{}, err
 	}

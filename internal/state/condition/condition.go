@@ -1,17 +1,23 @@
-package state
+// Package condition evaluates the compares of transactions.
+package condition
 
 import (
 	"bytes"
 	"cmp"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
-	"go.etcd.io/etcd/api/v3/mvccpb"
 
 	"github.com/keelson-db/keelson/internal/state/mvcc"
 )
 
-// evalCompares reports whether all compares of a transaction are true. It returns true if there are none.
-func evalCompares(look reader, compares []*pb.Compare) (bool, error) {
+// Reader is the state that a transaction reads: a mvcc.Tx or a mvcc.View.
+type Reader interface {
+	CurrentValue(key []byte) (value []byte, mod mvcc.Rev, ok bool, err error)
+	Items(key, end []byte, yield func(*mvcc.Item) bool)
+}
+
+// All reports whether all compares of a transaction are true. It returns true if there are none.
+func All(look Reader, compares []*pb.Compare) (bool, error) {
 	for _, c := range compares {
 		ok, err := compareRange(look, c)
 		if !ok || err != nil {
@@ -23,7 +29,7 @@ func evalCompares(look reader, compares []*pb.Compare) (bool, error) {
 
 // compareRange reports whether a compare is true for every key in its range. If the range contains no key,
 // the compare is evaluated for a key that was never written.
-func compareRange(look reader, c *pb.Compare) (ok bool, err error) {
+func compareRange(look Reader, c *pb.Compare) (ok bool, err error) {
 	found, ok := false, true
 	look.Items(c.Key, c.RangeEnd, func(it *mvcc.Item) bool {
 		found = true
@@ -40,16 +46,15 @@ func compareRange(look reader, c *pb.Compare) (ok bool, err error) {
 	return evalRelation(c, compareField(c, &mvcc.Item{})), nil
 }
 
-func compareItem(look reader, c *pb.Compare, it *mvcc.Item) (bool, error) {
+func compareItem(look Reader, c *pb.Compare, it *mvcc.Item) (bool, error) {
 	if c.Target != pb.Compare_VALUE {
 		return evalRelation(c, compareField(c, it)), nil
 	}
-	var kv *mvccpb.KeyValue
-	kv, err := keyValue(look, it)
+	value, _, _, err := look.CurrentValue([]byte(it.Key))
 	if err != nil {
 		return false, err
 	}
-	return evalRelation(c, bytes.Compare(kv.Value, c.GetValue())), nil
+	return evalRelation(c, bytes.Compare(value, c.GetValue())), nil
 }
 
 // compareField compares the stored field with the given one. If the request sets the field of another target, the

@@ -1,4 +1,5 @@
-package state
+// Package permit says which permissions each request and command needs. Package rbac knows who has them.
+package permit
 
 import (
 	"slices"
@@ -11,12 +12,9 @@ import (
 	"github.com/keelson-db/keelson/internal/state/rbac"
 )
 
-// Authorize reports whether a user may execute an API request, as a nil error or the reason for the refusal.
-// It uses the published users and roles and the same rules as commands when they are applied. A read must pin
-// its view of the keys before it calls Authorize: published users and roles are never older than published
-// keys.
-func (m *Machine) Authorize(by rbac.Identity, request any) error {
-	return authorizer{view: m.auth.View(), leases: m.leases}.authorize(by, request)
+// Check returns nil if a user may execute a request, and otherwise the reason for the refusal.
+func Check(view *rbac.View, leases *lease.Table, by rbac.Identity, request any) error {
+	return authorizer{view: view, leases: leases}.authorize(by, request)
 }
 
 // authorizer decides which permissions a request needs. It is the only place with these rules, and refuses
