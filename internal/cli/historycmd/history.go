@@ -236,11 +236,11 @@ func undoCommand() *cobra.Command {
 	var u UndoFlags
 	r := new(keelsonpb.UndoRequest)
 	c := &cobra.Command{
-		Use:   "undo REVISION[-REVISION] [PREFIX]",
+		Use:   "undo KEY | REVISION[-REVISION] [PREFIX]",
 		Short: "Restore the keys that a revision changed",
 		Long: "Restore the keys that a revision changed, or several revisions such as 7-9, to what they were before. The\n" +
 			"command prints what it is going to change and asks for confirmation. All keys are restored in one\n" +
-			"transaction. If one of them was changed again since, nothing happens.",
+			"transaction. If one of them was changed again since, nothing happens. With a key, its last change is undone.",
 		Example: "  keelson undo 1234\n" +
 			"  keelson undo 1234-1240 app/ --yes",
 		Args: cmdline.ArgumentCount(1, 2),
@@ -250,15 +250,8 @@ func undoCommand() *cobra.Command {
 	f.BoolVar(&u.Preview, "preview", false, "only print what would change")
 	f.BoolVar(&u.SkipChanged, "skip-changed", false, "leave alone the keys that were changed again since")
 	return cmdline.ClientCommand(c, func(ctx context.Context, x *cmdline.Connection, args []string) (err error) {
-		first, last, several := strings.Cut(args[0], "-")
-		if r.First, err = parseRevision(first); err == nil && several {
-			r.Last, err = parseRevision(last)
-		}
-		if err != nil {
+		if err := selectUndone(ctx, x, r, args); err != nil {
 			return err
-		}
-		if len(args) > 1 {
-			r.Key, r.RangeEnd = PrefixRange(args[1:])
 		}
 		r.DryRun, r.SkipChanged = true, u.SkipChanged
 		plan, err := callHistory(ctx, x, r, keelsonpb.HistoryClient.Undo)

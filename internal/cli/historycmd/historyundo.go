@@ -2,9 +2,12 @@ package historycmd
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"slices"
+	"strings"
 
+	"github.com/keelson-db/keelson/internal/cli/cmdline"
 	"github.com/keelson-db/keelson/internal/pb/keelsonpb"
 )
 
@@ -67,4 +70,28 @@ func describeUndone(k *keelsonpb.UndoneKey) []string {
 		return append(describeChange(k.Current, k.Restored), "(without its lease, which has ended: the key stays until it is deleted)")
 	}
 	return describeChange(k.Current, k.Restored)
+}
+
+// selectUndone fills in what the arguments of an undo name: revisions and perhaps a prefix, or the last change of a key.
+func selectUndone(ctx context.Context, x *cmdline.Connection, r *keelsonpb.UndoRequest, args []string) (err error) {
+	if len(args) == 1 && strings.Trim(args[0], "0123456789,.-– ") != "" {
+		r.Key = []byte(args[0])
+		out, err := versions(ctx, x, &keelsonpb.VersionsRequest{Key: r.Key, Limit: 1, KeysOnly: true})
+		if err != nil {
+			return err
+		}
+		if len(out.Versions) == 0 {
+			return cmdline.UsageErrorf("%q is not a revision, nor a key with a history", args[0])
+		}
+		r.First = out.Versions[0].Kv.ModRevision
+		return nil
+	}
+	first, last, several := strings.Cut(args[0], "-")
+	if r.First, err = parseRevision(first); err == nil && several {
+		r.Last, err = parseRevision(last)
+	}
+	if len(args) > 1 {
+		r.Key, r.RangeEnd = PrefixRange(args[1:])
+	}
+	return err
 }
