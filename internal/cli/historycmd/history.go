@@ -25,6 +25,7 @@ const defaultVersions = 20
 
 func historyCommand() *cobra.Command {
 	var limit int64
+	var prefix bool
 	c := &cobra.Command{
 		Use:   "history KEY",
 		Short: "Print who changed a key, when and how",
@@ -32,21 +33,26 @@ func historyCommand() *cobra.Command {
 			"lines of other text. Versions that were compacted are kept for the server's --history-retention, seven\n" +
 			"days by default.",
 		Example: "  keelson history app/config\n" +
+			"  keelson history --prefix /registry/deployments/\n" +
 			"  keelson history app/config --limit 1 -o json",
 		Args: cmdline.ArgumentCount(1, 1),
 	}
 	c.Flags().Int64Var(&limit, "limit", defaultVersions, "maximum number of versions; 0 prints all")
+	c.Flags().BoolVar(&prefix, "prefix", false, "print the changes of all keys that begin with KEY, also of deleted ones")
 	c.AddCommand(purgeCommand())
 	return cmdline.ClientCommand(c, func(ctx context.Context, x *cmdline.Connection, args []string) error {
+		if limit < 0 {
+			return cmdline.UsageErrorf("--limit must not be negative")
+		}
+		if prefix {
+			return printPrefixHistory(ctx, x, args[0], limit)
+		}
 		return printHistory(ctx, x, args[0], limit)
 	})
 }
 
 // printHistory prints the newest versions of a key, or all for the limit 0.
 func printHistory(ctx context.Context, x *cmdline.Connection, key string, limit int64) error {
-	if limit < 0 {
-		return cmdline.UsageErrorf("--limit must not be negative")
-	}
 	r := &keelsonpb.VersionsRequest{Key: []byte(key)}
 	out := new(keelsonpb.VersionsResponse)
 	for more := true; more; {
@@ -64,7 +70,8 @@ func printHistory(ctx context.Context, x *cmdline.Connection, key string, limit 
 		}
 	}
 	if len(out.Versions) == 0 {
-		return fmt.Errorf("the key %q has no history: it never existed, or the server did not keep its changes (--history-retention), or they were purged", key)
+		return fmt.Errorf("the key %q has no history: it never existed, or the server did not keep its changes (--history-retention), or they were purged; "+
+			"a folder needs --prefix", key)
 	}
 	return printVersions(x.Out, out, limit)
 }
@@ -237,11 +244,12 @@ func undoCommand() *cobra.Command {
 	r := new(keelsonpb.UndoRequest)
 	c := &cobra.Command{
 		Use:   "undo KEY | REVISION[-REVISION] [PREFIX]",
-		Short: "Restore the keys that a revision changed",
+		Short: "Undo the last change of a key, or what a revision changed",
 		Long: "Restore the keys that a revision changed, or several revisions such as 7-9, to what they were before. The\n" +
 			"command prints what it is going to change and asks for confirmation. All keys are restored in one\n" +
 			"transaction. If one of them was changed again since, nothing happens. With a key, its last change is undone.",
-		Example: "  keelson undo 1234\n" +
+		Example: "  keelson undo app/config\n" +
+			"  keelson undo 1234\n" +
 			"  keelson undo 1234-1240 app/ --yes",
 		Args: cmdline.ArgumentCount(1, 2),
 	}
@@ -255,7 +263,7 @@ func undoCommand() *cobra.Command {
 		}
 		r.DryRun, r.SkipChanged = true, u.SkipChanged
 		plan, err := callHistory(ctx, x, r, keelsonpb.HistoryClient.Undo)
-		if errors.Is(err, rpctypes.ErrPermissionDenied) && len(args) == 1 {
+		if errors.Is(err, rpctypes.ErrPermissionDenied) && len(r.Key) == 0 {
 			return cmdline.ExplainedError("%w: nothing was changed, because you may not read and write all keys of these revisions; "+
 				"\"keelson undo %s PREFIX\" undoes only your part", err, args[0])
 		}

@@ -259,7 +259,9 @@ type ChangesRequest struct {
 	// The maximum number of changes; 0 means no limit besides the size of the response.
 	Limit int64 `protobuf:"varint,5,opt,name=limit,proto3" json:"limit,omitempty"`
 	// Leave out the values.
-	KeysOnly      bool `protobuf:"varint,6,opt,name=keys_only,json=keysOnly,proto3" json:"keys_only,omitempty"`
+	KeysOnly bool `protobuf:"varint,6,opt,name=keys_only,json=keysOnly,proto3" json:"keys_only,omitempty"`
+	// Also return the keys that were written in between, but are the same at both revisions.
+	Touched       bool `protobuf:"varint,7,opt,name=touched,proto3" json:"touched,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -336,6 +338,13 @@ func (x *ChangesRequest) GetKeysOnly() bool {
 	return false
 }
 
+func (x *ChangesRequest) GetTouched() bool {
+	if x != nil {
+		return x.Touched
+	}
+	return false
+}
+
 type Change struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Key   []byte                 `protobuf:"bytes,1,opt,name=key,proto3" json:"key,omitempty"`
@@ -407,7 +416,9 @@ type ChangesResponse struct {
 	From int64 `protobuf:"varint,4,opt,name=from,proto3" json:"from,omitempty"`
 	To   int64 `protobuf:"varint,5,opt,name=to,proto3" json:"to,omitempty"`
 	// Keys with these prefixes are left out, because their history since then was not kept.
-	Unknown       [][]byte `protobuf:"bytes,6,rep,name=unknown,proto3" json:"unknown,omitempty"`
+	Unknown [][]byte `protobuf:"bytes,6,rep,name=unknown,proto3" json:"unknown,omitempty"`
+	// As in the request, unless the server is too old to know it.
+	Touched       bool `protobuf:"varint,7,opt,name=touched,proto3" json:"touched,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -482,6 +493,13 @@ func (x *ChangesResponse) GetUnknown() [][]byte {
 		return x.Unknown
 	}
 	return nil
+}
+
+func (x *ChangesResponse) GetTouched() bool {
+	if x != nil {
+		return x.Touched
+	}
+	return false
 }
 
 type UndoRequest struct {
@@ -1286,25 +1304,27 @@ const file_internal_pb_keelsonpb_keelson_proto_rawDesc = "" +
 	"\x10VersionsResponse\x124\n" +
 	"\x06header\x18\x01 \x01(\v2\x1c.etcdserverpb.ResponseHeaderR\x06header\x12/\n" +
 	"\bversions\x18\x02 \x03(\v2\x13.keelson.v1.VersionR\bversions\x12\x12\n" +
-	"\x04more\x18\x03 \x01(\bR\x04more\"\x96\x01\n" +
+	"\x04more\x18\x03 \x01(\bR\x04more\"\xb0\x01\n" +
 	"\x0eChangesRequest\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\fR\x03key\x12\x1b\n" +
 	"\trange_end\x18\x02 \x01(\fR\brangeEnd\x12\x12\n" +
 	"\x04from\x18\x03 \x01(\x03R\x04from\x12\x0e\n" +
 	"\x02to\x18\x04 \x01(\x03R\x02to\x12\x14\n" +
 	"\x05limit\x18\x05 \x01(\x03R\x05limit\x12\x1b\n" +
-	"\tkeys_only\x18\x06 \x01(\bR\bkeysOnly\"r\n" +
+	"\tkeys_only\x18\x06 \x01(\bR\bkeysOnly\x12\x18\n" +
+	"\atouched\x18\a \x01(\bR\atouched\"r\n" +
 	"\x06Change\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\fR\x03key\x12+\n" +
 	"\x06before\x18\x02 \x01(\v2\x13.keelson.v1.VersionR\x06before\x12)\n" +
-	"\x05after\x18\x03 \x01(\v2\x13.keelson.v1.VersionR\x05after\"\xc7\x01\n" +
+	"\x05after\x18\x03 \x01(\v2\x13.keelson.v1.VersionR\x05after\"\xe1\x01\n" +
 	"\x0fChangesResponse\x124\n" +
 	"\x06header\x18\x01 \x01(\v2\x1c.etcdserverpb.ResponseHeaderR\x06header\x12,\n" +
 	"\achanges\x18\x02 \x03(\v2\x12.keelson.v1.ChangeR\achanges\x12\x12\n" +
 	"\x04more\x18\x03 \x01(\bR\x04more\x12\x12\n" +
 	"\x04from\x18\x04 \x01(\x03R\x04from\x12\x0e\n" +
 	"\x02to\x18\x05 \x01(\x03R\x02to\x12\x18\n" +
-	"\aunknown\x18\x06 \x03(\fR\aunknown\"\xa2\x01\n" +
+	"\aunknown\x18\x06 \x03(\fR\aunknown\x12\x18\n" +
+	"\atouched\x18\a \x01(\bR\atouched\"\xa2\x01\n" +
 	"\vUndoRequest\x12\x14\n" +
 	"\x05first\x18\x01 \x01(\x03R\x05first\x12\x12\n" +
 	"\x04last\x18\x02 \x01(\x03R\x04last\x12\x10\n" +

@@ -175,14 +175,14 @@ func (s *Service) Changes(ctx context.Context, r *keelsonpb.ChangesRequest) (_ *
 	if err != nil {
 		return nil, err
 	}
-	out := &keelsonpb.ChangesResponse{Header: s.Header(view.Rev), From: int64(from), To: int64(to), Unknown: unknown}
+	out := &keelsonpb.ChangesResponse{Header: s.Header(view.Rev), From: int64(from), To: int64(to), Unknown: unknown, Touched: r.Touched}
 	page := pageSize{limit: r.Limit}
 	for _, c := range changed {
 		change, err := s.newChange(view, c)
 		if err != nil {
 			return nil, err
 		}
-		if SameState(change.Before, change.After) {
+		if !r.Touched && SameState(change.Before, change.After) {
 			continue
 		}
 		if from > to {
