@@ -14,6 +14,7 @@ import (
 	"github.com/keelson-db/keelson/internal/cli/cmdline"
 	"github.com/keelson-db/keelson/internal/cli/datadircmd"
 	"github.com/keelson-db/keelson/internal/cli/historycmd"
+	"github.com/keelson-db/keelson/internal/cli/keycmd"
 	"github.com/keelson-db/keelson/internal/cli/migratecmd"
 )
 
@@ -61,7 +62,7 @@ func newRoot() *cobra.Command {
 		{groupKeys, "Keys:", append([]*cobra.Command{
 			etcdctlSubcommand("put", "Write a key"), etcdctlSubcommand("get", "Print keys and values"),
 			etcdctlSubcommand("del", "Delete keys"), etcdctlSubcommand("watch", "Print changes of keys as they happen"),
-		}, historycmd.Commands()...)},
+		}, slices.Concat(keycmd.Commands(), historycmd.Commands())...)},
 		{groupCluster, "Clusters:", clustercmd.Commands()},
 		{groupFiles, "Data directories and backups:", slices.Concat(datadircmd.Commands(), backupcmd.Commands(), migratecmd.Commands())},
 		{groupEtcd, "Programs of etcd; a link to this binary with such a name runs that program:", []*cobra.Command{etcdCommand(), etcdctlCommand(), etcdutlCommand()}},

@@ -57,6 +57,10 @@ func copyCommand(name, verb string, move bool) *cobra.Command {
 		if *prefix { // no key was added to the source
 			changes[0].conditions = append(changes[0].conditions, clientv3.Compare(clientv3.ModRevision(from), "<", sources.revision+1).WithPrefix())
 		}
-		return apply(ctx, x, changes, *inParts)
+		revision, err := apply(ctx, x, changes, *inParts)
+		if err != nil {
+			return err
+		}
+		return report(x, len(changes), revision)
 	})
 }

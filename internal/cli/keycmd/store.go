@@ -25,7 +25,7 @@ const (
 	// maxHeldBytes bounds the keys and values that a command holds in memory.
 	maxHeldBytes = 256 << 20
 	// partChanges and partBytes bound a transaction of --in-parts to what a server accepts by default.
-	partChanges = 64
+	partChanges = 60
 	partBytes   = 1 << 20
 )
 
@@ -131,9 +131,8 @@ func inPartsFlag(c *cobra.Command) *bool {
 	return c.Flags().Bool("in-parts", false, "use several transactions, for more keys than fit into one; clients see the states in between")
 }
 
-// apply commits changes in one transaction, or in parts, and prints the result.
-func apply(ctx context.Context, x *cmdline.Connection, changes []*change, inParts bool) (err error) {
-	var revision int64
+// apply commits changes in one transaction, or in parts, and returns the revision of the last.
+func apply(ctx context.Context, x *cmdline.Connection, changes []*change, inParts bool) (revision int64, err error) {
 	for done := 0; done < len(changes); {
 		end := done + 1
 		for size := changes[done].bytes; end < len(changes); end++ {
@@ -145,18 +144,18 @@ func apply(ctx context.Context, x *cmdline.Connection, changes []*change, inPart
 		tooLarge := errors.Is(err, rpctypes.ErrTooManyOps) || errors.Is(err, rpctypes.ErrRequestTooLarge) || status.Code(err) == codes.ResourceExhausted
 		switch {
 		case err != nil && done > 0:
-			return fmt.Errorf("stopped after the first %d of %d keys, which stay changed: %w", done, len(changes), x.Explain(err))
+			return 0, fmt.Errorf("stopped after the first %d of %d keys, which stay changed: %w", done, len(changes), x.Explain(err))
 		case tooLarge && !inParts:
-			return fmt.Errorf("nothing was changed: %d keys do not fit into one transaction (the server's --max-txn-ops and "+
+			return 0, fmt.Errorf("nothing was changed: %d keys do not fit into one transaction (the server's --max-txn-ops and "+
 				"--max-request-bytes); --in-parts uses several, which is not atomic: %w", len(changes), err)
 		case errors.Is(err, errChanged):
-			return fmt.Errorf("nothing was changed: %w; run the command again", err)
+			return 0, fmt.Errorf("nothing was changed: %w; run the command again", err)
 		case err != nil:
-			return err
+			return 0, err
 		}
 		done = end
 	}
-	return report(x, len(changes), revision)
+	return revision, nil
 }
 
 func report(x *cmdline.Connection, keys int, revision int64) error {

@@ -45,7 +45,7 @@ func Parse(data []byte) (*File, error) {
 	if err := d.Decode(&root); errors.Is(err, io.EOF) {
 		return nil, errors.New("the file is empty")
 	} else if err != nil {
-		return nil, err
+		return nil, fmt.Errorf("%w; keys belong between \"keys:\" and \"complete: true\", all indented alike with spaces", err)
 	}
 	if err := d.Decode(new(yaml.Node)); !errors.Is(err, io.EOF) {
 		return nil, errors.New("the file has more than one document: import each from a file of its own")
@@ -145,7 +145,8 @@ func (f *File) read(root *yaml.Node) error {
 		if seen[name] {
 			return fmt.Errorf("%q appears twice", name)
 		}
-		seen[name], complete = true, false
+		seen[name] = true
+		complete = complete && root.Style&yaml.FlowStyle != 0 // a closing brace shows the end, so the order is free
 		switch name {
 		case "prefix":
 			f.Prefix = new(string)
