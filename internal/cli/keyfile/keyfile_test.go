@@ -37,13 +37,15 @@ func TestFilesOfPeopleAndOtherTools(t *testing.T) {
 		`{"keys": {"\u0061": "007"}}`,
 		`{"complete": true, "keys": {"a": "007"}, "prefix": ""}`,
 		`[{"key":"a","flags":0,"value":"MDA3"}]`,
+		"// \"note\n[ /* one\n key */ {\"key\": \"a\", \"value\": \"MDA3\"}, # last\n]",
+		"{\"revision\": \"7\", // note\n\"keys\": {\"a\": \"007\",},}",
 		`{"header":{"revision":2},"kvs":[{"key":"YQ==","version":1,"value":"MDA3"}],"count":1}`,
 	} {
 		if f, err := Parse([]byte(file)); err != nil || !maps.Equal(f.Keys, map[string]string{"a": "007"}) {
 			t.Errorf("%s: %v, %v", file, f, err)
 		}
 	}
-	for _, file := range []string{"", "a: 1", "keys: {a: 1, a: 2}", "keys: {a: [1]}", "keys: {}\n---\nkeys: {}", "prefix: b\nkeys: {a: 1}\ncomplete: true"} {
+	for _, file := range []string{"", "null", `[{"key":"a","val":"MDA3"}]`, `[{"key":"a","value":"plain text"}]`, "a: 1", "keys: {a: 1, a: 2}", "keys: {a: [1]}", "keys: {}\n---\nkeys: {}", "prefix: b\nkeys: {a: 1}\ncomplete: true"} {
 		if _, err := Parse([]byte(file)); err == nil {
 			t.Errorf("accepted: %s", file)
 		}
@@ -60,5 +62,12 @@ func TestWithRevisionChangesNothingElse(t *testing.T) {
 		if got, err := WithRevision(old, 120); err != nil || !bytes.Equal(got, want) {
 			t.Errorf("%s: %q, %v", name, got, err)
 		}
+	}
+}
+
+func TestValuesThatLookLikeCommentsStay(t *testing.T) {
+	f, err := Parse([]byte(`{"keys": {"a": "http://b/*c*/#d\",]"}} // note`))
+	if err != nil || f.Keys["a"] != `http://b/*c*/#d",]` {
+		t.Errorf("%v, %v", f, err)
 	}
 }

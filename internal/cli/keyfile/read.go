@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -20,25 +21,17 @@ import (
 func Parse(data []byte) (*File, error) {
 	data = textfile.Decode(data)
 	f := &File{Keys: map[string]string{}}
-	var consul []exported
-	var etcdctl struct {
-		Header *struct{}
-		Kvs    []exported
-		More   bool
+	plain := data
+	if !json.Valid(data) && jsonStart.Match(data) {
+		plain = withoutComments(data)
 	}
 	switch {
-	case json.Unmarshal(data, &consul) == nil:
-		return f, f.addExported(consul)
-	case json.Unmarshal(data, &etcdctl) == nil && etcdctl.Header != nil:
-		if etcdctl.More {
-			return nil, errors.New("etcdctl has printed only some of the keys: run it without --limit")
-		}
-		if len(etcdctl.Kvs) > 0 && !slices.ContainsFunc(etcdctl.Kvs, func(e exported) bool { return len(e.Value) > 0 }) {
-			return nil, errors.New("etcdctl has printed no values: run it without --keys-only")
-		}
-		return f, f.addExported(etcdctl.Kvs)
-	case json.Valid(data):
-		data = withYAMLEscapes(data)
+	case bytes.HasPrefix(bytes.TrimSpace(plain), []byte("[")):
+		return f, f.readConsul(plain)
+	case etcdctlStart.Match(plain):
+		return f, f.readEtcdctl(plain)
+	case json.Valid(plain):
+		data = withYAMLEscapes(plain)
 	}
 	var root yaml.Node
 	d := yaml.NewDecoder(bytes.NewReader(data))
@@ -51,6 +44,28 @@ func Parse(data []byte) (*File, error) {
 		return nil, errors.New("the file has more than one document: import each from a file of its own")
 	}
 	return f, f.read(root.Content[0])
+}
+
+// jsonStart matches a text that begins, after any comments, as JSON does.
+var jsonStart = regexp.MustCompile(`^(?:\s|#.*\n)*[/{\[]`)
+
+// jsonExtras matches the comments and trailing commas that people add to JSON, and strings, which may contain the like.
+var jsonExtras = regexp.MustCompile(`"(?:[^"\\]|\\.)*"|(?://|#).*|/\*(?s:.*?)\*/|,\s*[}\]]`)
+
+// withoutComments returns JSON without comments and trailing commas.
+func withoutComments(data []byte) []byte {
+	for range 2 { // a comment may follow a trailing comma
+		data = jsonExtras.ReplaceAllFunc(data, func(match []byte) []byte {
+			switch match[0] {
+			case '"':
+				return match
+			case ',':
+				return match[1:]
+			}
+			return bytes.Repeat([]byte("\n"), bytes.Count(match, []byte("\n"))) // lines keep their numbers
+		})
+	}
+	return data
 }
 
 // withYAMLEscapes rewrites the strings of valid JSON, because the parser of YAML does not know surrogate pairs.
@@ -66,30 +81,6 @@ func withYAMLEscapes(data []byte) (out []byte) {
 		out = strconv.AppendQuote(append(out, data[:at]...), s)
 		data = data[at+int(d.InputOffset()):]
 	}
-}
-
-// exported is a key of "consul kv export", or of "etcdctl get -w json", which has a Version and its key in Base64.
-type exported struct {
-	Key            string
-	Value          []byte
-	Version, Flags uint64
-}
-
-func (f *File) addExported(list []exported) (err error) {
-	for _, e := range list {
-		if e.Flags != 0 {
-			return fmt.Errorf("the key %q has flags, which Keelson does not store: set them to 0 in the file to import it without them", e.Key)
-		}
-		if e.Version != 0 {
-			if e.Key, err = decode(e.Key); err != nil {
-				return err
-			}
-		}
-		if err := f.add(e.Key, string(e.Value)); err != nil {
-			return err
-		}
-	}
-	return nil
 }
 
 func (f *File) add(key, value string) error {
@@ -154,7 +145,9 @@ func (f *File) read(root *yaml.Node) error {
 		case "cluster":
 			f.Cluster, err = scalar(n)
 		case "revision":
-			err = n.Decode(&f.Revision)
+			if f.Revision, err = strconv.ParseInt(strings.TrimSuffix(n.Value, ".0"), 10, 64); err != nil {
+				err = fmt.Errorf("the revision %q is not a whole number", n.Value)
+			}
 		case "complete":
 			err = n.Decode(&complete)
 		case "keys", "base64_keys":
