@@ -14,6 +14,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/keelson-db/keelson/internal/base/kubeobject"
 	"github.com/keelson-db/keelson/internal/cli/cmdline"
 )
 
@@ -35,6 +36,9 @@ func edit(ctx context.Context, x *cmdline.Connection, key string) error {
 	}
 	was := s.keys[key]
 	old := was.GetValue()
+	if kubeobject.Is(old) {
+		return fmt.Errorf("%q is a Kubernetes object, which \"kubectl edit\" changes and \"keelson get KEY -o yaml\" prints", key)
+	}
 	if !utf8.Valid(old) || bytes.IndexByte(old, 0) >= 0 {
 		return fmt.Errorf("the value of %q is binary, and an editor would damage it", key)
 	}

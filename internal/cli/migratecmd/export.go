@@ -44,7 +44,12 @@ func exportCommand() *cobra.Command {
 			"starting there again and serving outdated data. Remove it if you keep using Keelson.",
 		Example: "  keelson export --data-dir /var/lib/keelson/n1.keelson --to /var/lib/etcd\n" +
 			"  keelson export --data-dir n1.keelson --data-dir n2.keelson --to exported",
-		Args: cmdline.ArgumentCount(0, 0),
+		Args: func(_ *cobra.Command, args []string) error {
+			if len(args) > 0 {
+				return cmdline.UsageErrorf("wrong number of arguments: this command takes --data-dir DIR --to DIR; for a file of keys, use \"keelson keys export PREFIX\"")
+			}
+			return nil
+		},
 	}
 	from.Flags(c)
 	c.Flags().StringVar(&o.To, "to", "", "directory to create; it must not exist or must be empty")

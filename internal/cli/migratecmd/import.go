@@ -55,7 +55,8 @@ func importCommand() *cobra.Command {
 			return cmdline.UsageErrorf("give the directory of a stopped etcd with --check, or the URL of a running one with --from")
 		}
 		if !check {
-			return cmdline.UsageErrorf("a server imports the directory when it is started on it: run keelson --data-dir %s, or add --check to see first what it would import", args[0])
+			return cmdline.UsageErrorf("a server imports the directory when it is started on it: run keelson --data-dir %s, or add --check to see first what it would import; "+
+				"for a file of keys, use \"keelson keys import\"", args[0])
 		}
 		out, err := cmdline.PrinterFor(c, output)
 		if err != nil {
