@@ -160,7 +160,7 @@ func (h *prefixHistory) text() string {
 	t := cmdline.Table(&b)
 	fmt.Fprintln(t, "REVISION\tTIME\tAUTHOR\tKEY\tCHANGE")
 	for _, c := range h.shown() {
-		row(t, []string{fmt.Sprint(c.After.Kv.ModRevision), timeOf(c.After), authorOf(c.After), cmdline.Printable(c.Key)}, describeChange(c.Before, c.After))
+		row(t, []string{fmt.Sprint(c.After.Kv.ModRevision), timeOf(c.After), authorOfChange(c.Before, c.After), cmdline.Printable(c.Key)}, describeChange(c.Before, c.After))
 	}
 	_ = t.Flush() // writing to memory does not fail
 	if h.full() {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/keelson-db/keelson/internal/api/kvhttp"
 	"github.com/keelson-db/keelson/internal/backup"
+	"github.com/keelson-db/keelson/internal/base/kubeobject"
 	"github.com/keelson-db/keelson/internal/cli/cmdline"
 	"github.com/keelson-db/keelson/internal/cli/valuediff"
 	"github.com/keelson-db/keelson/internal/pb/keelsonpb"
@@ -34,6 +35,14 @@ func authorOf(v *keelsonpb.Version) string {
 		return cmdline.Cell(v.Author)
 	}
 	return cmdline.Cell(v.Author + ", " + v.Address)
+}
+
+// authorOfChange is authorOf with the field manager of a Kubernetes object, because the author of those is always the API server.
+func authorOfChange(before, after *keelsonpb.Version) string {
+	if manager := kubeobject.Manager(before.GetKv().GetValue(), after.Kv.Value, time.UnixMilli(after.TimeMs)); manager != "" {
+		return authorOf(after) + " for " + cmdline.Cell(manager)
+	}
+	return authorOf(after)
 }
 
 func timeOf(v *keelsonpb.Version) string {
@@ -91,7 +100,7 @@ func printVersions(p *cmdline.Printer, out *keelsonpb.VersionsResponse, limit in
 		if i+1 < len(out.Versions) {
 			before = out.Versions[i+1]
 		}
-		row(t, []string{fmt.Sprint(v.Kv.ModRevision), timeOf(v), authorOf(v)}, describeChange(before, v))
+		row(t, []string{fmt.Sprint(v.Kv.ModRevision), timeOf(v), authorOfChange(before, v)}, describeChange(before, v))
 	}
 	_ = t.Flush() // writing to memory does not fail
 	return p.Text(b.String())
