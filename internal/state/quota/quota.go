@@ -99,6 +99,7 @@ type ExceededError struct {
 	Used, Growth, Max int64
 }
 
+// Error names the prefix and the limit, and says what to do.
 func (e *ExceededError) Error() string {
 	return fmt.Sprintf(`%v: %v holds %d of at most %d %s, and the request would add %d; nothing was written: delete keys of this prefix, or raise its limit with "keelson quota set"`,
 		ErrExceeded, e.Subject, e.Used, e.Max, e.Resource, e.Growth)

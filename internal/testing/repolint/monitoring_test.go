@@ -9,7 +9,9 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/keelson-db/keelson/internal/base/budget"
 	"github.com/keelson-db/keelson/internal/base/metrics"
+	"github.com/keelson-db/keelson/internal/service/throttle"
 )
 
 var (
@@ -27,6 +29,8 @@ func exportedMetrics() map[string]bool {
 		set := metrics.New()
 		set.GRPC.Register(nil, true)
 		set.AddBackup("", nil)
+		set.Add(budget.New(budget.Plan{}).Collectors()...)
+		set.Add(throttle.New(nil).Collector())
 		set.Registry.Describe(descriptions)
 	}()
 	names := map[string]bool{}
