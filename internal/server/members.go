@@ -138,7 +138,7 @@ func (ms *members) enter(ctx context.Context) error { return waitForLeader(ctx, 
 func (ms *members) goroutines(ctx context.Context) []func() error {
 	bind := func(run func(context.Context) error) func() error { return func() error { return run(ctx) } }
 	return append(ms.peers.goroutines(ctx), bind(ms.mesh.Run), bind(ms.catchUp), bind(ms.reportPromotion), bind(ms.publishPeerURLs),
-		bind(ms.transfers.Run), bind(ms.holdLog), bind(ms.followReplay), bind(ms.requestPromotion), bind(ms.dropSetAside),
+		bind(ms.transfers.Run), bind(ms.holdLog), bind(ms.followReplay), bind(ms.paceWrites), bind(ms.requestPromotion), bind(ms.dropSetAside),
 		until(ctx, ms.replica.Run), ms.replica.RunAppend, ms.replica.RunApply, until(ctx, ms.data.log.Run),
 		until(ctx, ms.logCompactor.Run), until(ctx, ms.autopilot.Run))
 }

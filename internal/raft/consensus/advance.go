@@ -32,7 +32,7 @@ func (c *Core) Advance(now time.Time) (*Effects, error) {
 		c.updateProgress()
 		c.effects.LeaderChanged = true
 	}
-	c.effects.Idle = c.proposals.empty()
+	c.effects.Idle = c.proposals.empty() || c.writeDelay.gap > 0 // the next command may be urgent
 	if c.viewChanged {
 		c.effects.View, c.viewChanged = new(c.view), false
 	}

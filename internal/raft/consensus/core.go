@@ -67,6 +67,7 @@ type Core struct {
 
 	proposals   proposals
 	batchDelay  batchDelay
+	writeDelay  writeDelay
 	proposedAt  time.Time   // when this member last proposed commands
 	unreachable uint64      // the leader, if it could not be reached since the last tick; 0 otherwise
 	changes     []*Proposal // membership changes that are not proposed yet

@@ -85,6 +85,7 @@ func (c *Core) Propose(now time.Time, list []*Proposal) {
 			continue
 		case !p.IsChange:
 			c.proposals.queue = append(c.proposals.queue, p)
+			c.writeDelay.urgent = c.writeDelay.urgent || p.RequiredTerm != 0
 		case len(c.changes) < MaxPendingChanges:
 			c.changes = append(c.changes, p)
 		default:
@@ -334,7 +335,7 @@ func (c *Core) propose() {
 	if allCommitted {
 		c.batchDelay.recordQuorum(c.now)
 	}
-	if c.proposals.empty() || s.Lead == raft.None {
+	if c.proposals.empty() || s.Lead == raft.None || leads && c.delaysWrites() {
 		return
 	}
 	switch {
@@ -354,7 +355,7 @@ func (c *Core) propose() {
 			return
 		}
 	}
-	c.proposedAt = c.now
+	c.proposedAt, c.writeDelay.urgent = c.now, false
 	commands := 0
 	for {
 		b := c.nextBatch(term, leads)

@@ -7,3 +7,8 @@ func (r *Replica) CatchingUp() (yes bool) {
 	r.ask(func(now time.Time) { yes = r.core.CatchingUp(now) })
 	return yes
 }
+
+// SetWriteDelay makes this member, while it leads, leave a time between two batches of its clients' commands.
+func (r *Replica) SetWriteDelay(d time.Duration) {
+	r.report(func(time.Time) { r.core.SetWriteDelay(d) })
+}
