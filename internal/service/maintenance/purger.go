@@ -117,26 +117,23 @@ func (p *Purger) eraseState(ctx context.Context, list archive.Purges) error {
 	if err != nil {
 		return err
 	}
-	// Tables that become unused from now on were clean.
-	waiting, err := p.unusedFiles()
-	if err != nil {
-		return err
+	// Tables that become unused from now on were clean. A checkpoint can link to the others until they are deleted, so checkpoints
+	// are listed after that.
+	for _, files := range []func() ([]string, error){p.opts.Engine.UnusedTables, p.opts.Engine.Checkpoints} {
+		waiting, err := files()
+		if err != nil {
+			return err
+		}
+		err = p.repeat(ctx, reason, func() (bool, error) {
+			left, err := files()
+			waiting = slices.DeleteFunc(waiting, func(name string) bool { return !slices.Contains(left, name) })
+			return len(waiting) == 0, err
+		})
+		if err != nil {
+			return err
+		}
 	}
-	return p.repeat(ctx, reason, func() (bool, error) {
-		unused, err := p.unusedFiles()
-		waiting = slices.DeleteFunc(waiting, func(name string) bool { return !slices.Contains(unused, name) })
-		return len(waiting) == 0, err
-	})
-}
-
-// unusedFiles returns the names of what may hold erased versions until its reader is done: replaced tables and checkpoints.
-func (p *Purger) unusedFiles() ([]string, error) {
-	tables, err := p.opts.Engine.UnusedTables()
-	if err != nil {
-		return nil, err
-	}
-	checkpoints, err := p.opts.Engine.Checkpoints()
-	return append(tables, checkpoints...), err
+	return nil
 }
 
 // eraseLog removes the files of the raft log that hold the entries up to now.
