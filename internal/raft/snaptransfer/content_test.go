@@ -15,6 +15,7 @@ import (
 
 	"github.com/keelson-db/keelson/internal/base/envelope"
 	"github.com/keelson-db/keelson/internal/state"
+	"github.com/keelson-db/keelson/internal/state/command"
 	"github.com/keelson-db/keelson/internal/storage"
 )
 
@@ -152,7 +153,9 @@ func withKey(t *testing.T, disk vfs.FS, n byte) vfs.FS {
 func TestEachSideEncryptsFilesWithItsOwnKey(t *testing.T) {
 	for _, keys := range [][2]byte{{1, 2}, {1, 0}, {0, 2}} {
 		m := openMachine(t, withKey(t, vfs.NewMem(), keys[0]), "source")
+		m.apply(t, &command.ClusterLevel{Level: command.LargeRecords})
 		m.put(t, 0, 50, 100)
+		m.put(t, 50, 52, 6000)
 		s := NewServer(m.Machine, Options{Cluster: testCluster, Engine: m.engine})
 		s.frameBytes = 64
 		d := newTarget()
@@ -164,7 +167,11 @@ func TestEachSideEncryptsFilesWithItsOwnKey(t *testing.T) {
 		if _, err := state.ReadDir(storage.Options{FS: d.fs, Dir: ready}); envelope.IsNoKey(err) != (keys[1] != 0) {
 			t.Errorf("keys %v: reading without a key: %v", keys, err)
 		}
-		got, _, err1 := openMachine(t, d.o.FS, ready).KV().HashKV(t.Context(), 0)
+		received := openMachine(t, d.o.FS, ready)
+		if _, apart, err := received.engine.Get(storage.AppendLargeKey(nil, int64(m.KV().Stats().Rev), 0), nil); err != nil || !apart {
+			t.Errorf("keys %v: the last record is not stored as a large one: %v", keys, err)
+		}
+		got, _, err1 := received.KV().HashKV(t.Context(), 0)
 		want, _, err2 := m.KV().HashKV(t.Context(), 0)
 		if err := errors.Join(err1, err2); err != nil || got != want {
 			t.Errorf("keys %v: the hash is %+v, of the source %+v: %v", keys, got, want, err)

@@ -329,7 +329,14 @@ func TestFetchedSnapshotIsConsistent(t *testing.T) {
 // TestFetchWithDiskFaults checks that the next start finds a complete snapshot or none, and that a fetch after a fault
 // succeeds.
 func TestFetchWithDiskFaults(t *testing.T) {
+	t.Run("rows", func(t *testing.T) { fetchWithDiskFaults(t, false) })
+	t.Run("files", func(t *testing.T) { fetchWithDiskFaults(t, true) })
+}
+
+func fetchWithDiskFaults(t *testing.T, files bool) {
+	t.Helper()
 	s := newSource(t, 60)
+	s.o.Engine = s.engine
 	s.frameBytes = defaultFrameBytes
 	url := listen(t, s.Server)
 	want, _, err := s.KV().HashKV(t.Context(), 0)
@@ -338,7 +345,7 @@ func TestFetchWithDiskFaults(t *testing.T) {
 	}
 	fetch := func(disk vfs.FS) error {
 		o := newTarget().o
-		o.FS = disk
+		o.FS, o.Files = disk, files
 		_, err := Fetch(t.Context(), new(http.Client), []string{url}, o)
 		return err
 	}

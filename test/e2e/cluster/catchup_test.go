@@ -3,6 +3,7 @@ package cluster
 import (
 	"fmt"
 	"testing"
+	"time"
 
 	"github.com/keelson-db/keelson/test/harness"
 )
@@ -15,9 +16,9 @@ func TestReplaceMemberWithOneTransfer(t *testing.T) {
 	if !onKeelson() {
 		t.Skip("etcd sends another snapshot when its log has moved on")
 	}
-	storeBytes, logBytes := rounds(4, 1200)<<20, rounds(30, 1200)<<20
-	c := harness.StartCluster(t, harness.ClusterConfig{Size: 4, Args: []string{
-		"--quota-backend-bytes", fmt.Sprint(8 << 30), "--snapshot-catchup-entries", "10", "--snapshot-rate", fmt.Sprint(rounds(500, 10_000) << 10),
+	storeBytes, logBytes := rounds(8, 1200)<<20, rounds(40, 1200)<<20
+	c := harness.StartCluster(t, harness.ClusterConfig{Size: 4, Proxied: true, Args: []string{
+		"--quota-backend-bytes", fmt.Sprint(8 << 30), "--snapshot-catchup-entries", "10",
 	}})
 	fillStore(t, c, storeBytes)
 	voters := append(c.Followers(t), c.Leader(t))
@@ -33,6 +34,7 @@ func TestReplaceMemberWithOneTransfer(t *testing.T) {
 	load.WaitCalls(t, someCalls)
 
 	learner := c.Add(t, true)
+	throttle(c, learner, 64<<10)
 	c.Launch(t, learner)
 	harness.Eventually(t, harness.SettleTimeout, "the transfer begins", func() error {
 		if total(snapshotsInFlightMetric) == 0 {
@@ -44,9 +46,16 @@ func TestReplaceMemberWithOneTransfer(t *testing.T) {
 	if bystander.Metric(t, snapshotsInFlightMetric) > 0 {
 		bystander = voters[1]
 	}
-	overwrite(t, c.Client(t, voters...), logBytes)
+	client := c.Client(t, voters...)
+	overwrite(t, client, logBytes)
+	if _, err := client.Defragment(t.Context(), bystander.URL()); err != nil { // flushes its state, so that it could drop its log
+		t.Fatal(err)
+	}
+	load.WaitCalls(t, someCalls)
+	<-time.After(3 * time.Second) // gives it the chance to do so
 	c.MoveLeader(t, bystander)
 	t.Logf("transfers under way at the change of the leader: %v", total(snapshotsInFlightMetric))
+	c.Proxy.Heal()
 
 	learner.WaitServing(t, joinTimeout)
 	c.WaitApplied(t, joinTimeout)
