@@ -127,6 +127,7 @@ type clusterCalls struct {
 func (ms *members) wire(s *Server, d *rpc.Deps) {
 	ms.connect(s)
 	d.Cluster, d.Leader = clusterCalls{ms.replica, ms.mesh, ms.leader}, ms.leader
+	d.CatchingUp = ms.catchingUp
 	ms.peerService.lessor, ms.peerService.promoter = rpc.NewConfirmedLessor(*d), rpc.NewPromoter(*d)
 	ms.membership = rpc.NewMembership(*d)
 }

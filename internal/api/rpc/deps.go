@@ -14,6 +14,7 @@ import (
 	"github.com/keelson-db/keelson/internal/base/metrics"
 	"github.com/keelson-db/keelson/internal/base/pause"
 	"github.com/keelson-db/keelson/internal/pb/keelsonpb"
+	"github.com/keelson-db/keelson/internal/raft/catchup"
 	"github.com/keelson-db/keelson/internal/raft/replica"
 	"github.com/keelson-db/keelson/internal/replication"
 	"github.com/keelson-db/keelson/internal/service/lock"
@@ -139,6 +140,8 @@ type Deps struct {
 	DiskFull func() bool
 	// Backups returns the state of the continuous backup, one element for each store; nil if there is none.
 	Backups func() []*keelsonpb.BackupStatus
+	// CatchingUp returns how far this member is from having caught up, or nil. It may be nil.
+	CatchingUp func() *catchup.Status
 	// KeyFailing reports whether the encryption key cannot be used; nil if there is none.
 	KeyFailing func() bool
 	// Stats receives every call and message, for tracing; nil disables that.

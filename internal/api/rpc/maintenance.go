@@ -15,6 +15,7 @@ import (
 	"github.com/keelson-db/keelson/internal/base/version"
 	"github.com/keelson-db/keelson/internal/migrate/etcdsnapshot"
 	"github.com/keelson-db/keelson/internal/pb/keelsonpb"
+	"github.com/keelson-db/keelson/internal/raft/catchup"
 	"github.com/keelson-db/keelson/internal/replication"
 	"github.com/keelson-db/keelson/internal/state"
 	"github.com/keelson-db/keelson/internal/state/membership"
@@ -34,6 +35,7 @@ type maintenanceServer struct {
 	backups         func() []*keelsonpb.BackupStatus // nil if there are none
 	keyFailing      func() bool                      // nil if there is no encryption key
 	diskFull        func() bool                      // may be nil
+	catchingUp      func() *catchup.Status           // may be nil
 	quotaBytes      int64
 	transferTimeout time.Duration // of a leadership transfer
 	alarmChanges    *typedProposer[*pb.AlarmResponse]
@@ -49,7 +51,7 @@ func maintenanceMethods(d Deps) serviceMethods {
 		headers: d.headers(), replica: d.Replica, cluster: d.Cluster, machine: d.Machine, members: d.Machine.Members(),
 		version: d.Version, productVersion: d.ProductVersion, versions: down.versions,
 		databaseBytes: d.DatabaseBytes, backups: d.Backups, keyFailing: d.KeyFailing, diskFull: d.DiskFull, quotaBytes: d.QuotaBackendBytes,
-		transferTimeout: d.requestTimeout(), log: d.Log,
+		transferTimeout: d.requestTimeout(), log: d.Log, catchingUp: d.CatchingUp,
 		alarmChanges: newTypedProposer(d, "Alarm", func(out *pb.AlarmResponse, h *pb.ResponseHeader) { out.Header = h }),
 	}
 	hashes := &hashServer{headers: d.headers(), machine: d.Machine, versions: down.versions, metrics: d.Metrics.MVCC}
@@ -106,6 +108,9 @@ func (s *maintenanceServer) status(context.Context, *pb.StatusRequest) (*pb.Stat
 		out.Errors = append(out.Errors, keelsonpb.DiskFullProblem)
 	}
 	version.Attach(out, s.productVersion)
+	if s.catchingUp != nil {
+		catchup.Attach(out, s.catchingUp())
+	}
 	if s.backups != nil {
 		keelsonpb.AttachBackups(out, s.backups())
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/keelson-db/keelson/internal/cli/backupcmd"
 	"github.com/keelson-db/keelson/internal/cli/cmdline"
 	"github.com/keelson-db/keelson/internal/pb/keelsonpb"
+	"github.com/keelson-db/keelson/internal/raft/catchup"
 )
 
 func printStatus(p *cmdline.Printer, list []endpointStatus) error {
@@ -41,6 +42,9 @@ func printStatus(p *cmdline.Printer, list []endpointStatus) error {
 		fmt.Fprintf(&b, "  revision   %d\n", s.Header.GetRevision())
 		fmt.Fprintf(&b, "  data       %s\n", dataSize(s.DbSize, s.DbSizeInUse))
 		fmt.Fprintf(&b, "  raft       term %d, index %d, applied %d\n", s.RaftTerm, s.RaftIndex, s.RaftAppliedIndex)
+		if behind := catchup.Of((*pb.StatusResponse)(s)); behind != nil {
+			fmt.Fprintf(&b, "  catch-up   %s\n", describeCatchUp(*behind))
+		}
 		for _, one := range keelsonpb.BackupsOf((*pb.StatusResponse)(s)) {
 			fmt.Fprintf(&b, "  backup     %s\n", backupcmd.DescribeBackup(one))
 		}
@@ -49,6 +53,17 @@ func printStatus(p *cmdline.Printer, list []endpointStatus) error {
 		}
 	}
 	return p.Text(b.String())
+}
+
+// describeCatchUp says what a member that is catching up does, and how long it will take.
+func describeCatchUp(s catchup.Status) string {
+	switch {
+	case s.Phase == catchup.Replaying:
+		return fmt.Sprintf("replaying the log, %d entries behind, %s", s.Left, s.TimeLeft())
+	case s.Left == 0: // it has not begun, or checks what it has received
+		return "fetching the state"
+	}
+	return fmt.Sprintf("fetching the state, %s to go, %s", cmdline.HumanBytes(int64(s.Left)), s.TimeLeft())
 }
 
 // describeVersion names the product that answers and its version. Keelson reports its own one and that of etcd's API.
@@ -89,7 +104,8 @@ type jsonStatus struct {
 	RaftAppliedIndex uint64   `json:"raft_applied_index,omitempty"`
 	Problems         []string `json:"problems,omitempty"`
 
-	Backups []backupcmd.JSONBackup `json:"backups,omitempty"`
+	Backups    []backupcmd.JSONBackup `json:"backups,omitempty"`
+	CatchingUp *catchup.Status        `json:"catching_up,omitempty"`
 }
 
 func printStatusJSON(p *cmdline.Printer, list []endpointStatus) error {
@@ -104,6 +120,7 @@ func printStatusJSON(p *cmdline.Printer, list []endpointStatus) error {
 			out.Revision, out.DBSize, out.DBSizeInUse = s.Header.GetRevision(), s.DbSize, s.DbSizeInUse
 			out.RaftTerm, out.RaftIndex, out.RaftAppliedIndex = s.RaftTerm, s.RaftIndex, s.RaftAppliedIndex
 			out.Problems, out.KeelsonVersion = s.Errors, version.Of((*pb.StatusResponse)(s))
+			out.CatchingUp = catchup.Of((*pb.StatusResponse)(s))
 			out.Backups = backupcmd.JSONBackups(keelsonpb.BackupsOf((*pb.StatusResponse)(s)))
 		}
 		if err := p.JSON(out); err != nil {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/keelson-db/keelson/internal/base/version"
 	"github.com/keelson-db/keelson/internal/pb/keelsonpb"
+	"github.com/keelson-db/keelson/internal/raft/catchup"
 )
 
 // statusServer is a minimal server that only answers Status.
@@ -22,6 +23,7 @@ func (*statusServer) Status(context.Context, *pb.StatusRequest) (*pb.StatusRespo
 		DbSize: 5 << 20, DbSizeInUse: 1500, Leader: 0xa1, RaftTerm: 2, RaftIndex: 9, RaftAppliedIndex: 9, Errors: []string{"memberID:161 alarm:NOSPACE"}}
 	version.Attach(r, "0.1.0")
 	keelsonpb.AttachBackups(r, []*keelsonpb.BackupStatus{{Store: "file:///b", LagMs: 300, Writing: true, ProvenMs: 1_800_000_000_000}, {Store: "s3://c", LagMs: 125900, Unproven: "full disk"}})
+	catchup.Attach(r, &catchup.Status{Phase: catchup.Replaying, Left: 40, SecondsLeft: 3})
 	return r, nil
 }
 
