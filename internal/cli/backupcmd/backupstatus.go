@@ -4,8 +4,8 @@ import (
 	"time"
 
 	"github.com/keelson-db/keelson/internal/cli/cmdline"
-	"github.com/keelson-db/keelson/internal/cli/doctor"
 	"github.com/keelson-db/keelson/internal/pb/keelsonpb"
+	"github.com/keelson-db/keelson/internal/service/doctor"
 )
 
 // DescribeBackup describes what a member knows about a store of the continuous backup.

@@ -11,8 +11,8 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/keelson-db/keelson/internal/cli/cmdline"
-	"github.com/keelson-db/keelson/internal/cli/doctor"
 	"github.com/keelson-db/keelson/internal/pb/keelsonpb"
+	"github.com/keelson-db/keelson/internal/service/doctor"
 )
 
 // defaultDoctorInterval is the time between the two samples of the members' metrics.

@@ -7,6 +7,7 @@ import (
 	"text/tabwriter"
 	"time"
 
+	"github.com/keelson-db/keelson/internal/base/units"
 	"github.com/keelson-db/keelson/internal/cli/terminal"
 	"github.com/keelson-db/keelson/internal/state/membership"
 )
@@ -60,18 +61,8 @@ func WrittenAt(at time.Time) string {
 	return ", written at " + at.Local().Format("2006-01-02 15:04:05.000") + ","
 }
 
-// HumanBytes returns a size with one decimal. Scripts read it in tables, and go-humanize drops the decimal from 10 on.
-func HumanBytes(n int64) string {
-	if n < 1024 {
-		return fmt.Sprintf("%d B", n)
-	}
-	v, unit := float64(n)/1024, 0
-	units := [...]string{"KiB", "MiB", "GiB", "TiB"}
-	for v >= 1024 && unit < len(units)-1 {
-		v, unit = v/1024, unit+1
-	}
-	return fmt.Sprintf("%.1f %s", v, units[unit])
-}
+// HumanBytes returns a size as tables show it.
+func HumanBytes(n int64) string { return units.FormatSize(n) }
 
 // MembershipToJSON converts members that were read from files.
 func MembershipToJSON(list []membership.Member) (out []JSONMember) {

@@ -292,7 +292,7 @@ func TestArchitectureNamesExist(t *testing.T) {
 func TestDoctorFindingsAreDocumented(t *testing.T) {
 	guide, found := readPages(t)["docs/guide/troubleshooting.md"].text, 0
 	err := walkFiles(func(name, text string) error {
-		if !strings.HasPrefix(name, "internal/cli/doctor/") || strings.HasSuffix(name, "_test.go") {
+		if !strings.HasPrefix(name, "internal/service/doctor/") || strings.HasSuffix(name, "_test.go") {
 			return nil
 		}
 		for _, m := range regexp.MustCompile(`ID\b[^"\n]*"([a-z]+-[a-z-]+)"`).FindAllStringSubmatch(text, -1) {

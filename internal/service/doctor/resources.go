@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/keelson-db/keelson/internal/cli/cmdline"
+	"github.com/keelson-db/keelson/internal/base/units"
 	"github.com/keelson-db/keelson/internal/pb/keelsonpb"
 )
 
@@ -75,7 +75,7 @@ func checkDiskSpace(m *Member) []Finding {
 	quota, used := m.space()
 	finding := Finding{
 		ID: "disk-nearly-full", Severity: Critical, Certainty: Certain, Members: names([]*Member{m}),
-		Happened: fmt.Sprintf("The disk of %s has only %s left.", m, cmdline.HumanBytes(left)),
+		Happened: fmt.Sprintf("The disk of %s has only %s left.", m, units.FormatSize(left)),
 		Meaning:  "When the disk is nearly used up, the member shortens its history, and then refuses writes.",
 		Advice:   "Free space on the disk, but never delete files of the member's state or raft log.",
 		Command:  "df -h",
@@ -95,7 +95,7 @@ func checkDiskSpace(m *Member) []Finding {
 	case left >= minDiskSpace:
 		finding.ID, finding.Severity = "disk-smaller-than-quota", Warning
 		finding.Meaning = fmt.Sprintf("The data may still grow by %s before the space quota protects the member. The disk is full before, and then the "+
-			"member refuses writes.", cmdline.HumanBytes(quota-used))
+			"member refuses writes.", units.FormatSize(quota-used))
 		finding.Advice = "Give the member a larger disk, or start all members with a smaller --quota-backend-bytes."
 	}
 	return []Finding{finding}
@@ -139,7 +139,7 @@ func checkQuota(f *Facts) []Finding {
 	}
 	finding := Finding{
 		ID: "quota-nearly-used", Severity: Warning, Certainty: Certain,
-		Happened: fmt.Sprintf("The data uses %d %% of the space quota: %s of %s.", 100*used/quota, cmdline.HumanBytes(used), cmdline.HumanBytes(quota)),
+		Happened: fmt.Sprintf("The data uses %d %% of the space quota: %s of %s.", 100*used/quota, units.FormatSize(used), units.FormatSize(quota)),
 		Meaning:  "When the quota is used up, the cluster refuses all writes that need space.",
 		Advice: "Delete keys that are not needed and compact the history. If it grows again, start the members with " +
 			"--auto-compaction-retention=1h, or with a larger --quota-backend-bytes.",
@@ -163,7 +163,7 @@ func checkQuota(f *Facts) []Finding {
 		finding.Certainty = Possible
 	}
 	finding.Happened = fmt.Sprintf("The space quota of %s will be full %s: the data has %s and grows by %s per hour, measured over %v.",
-		cmdline.HumanBytes(quota), when(f.Now, time.Duration(left*float64(time.Second))), cmdline.HumanBytes(used), cmdline.HumanBytes(int64(growth*3600)), period.Round(time.Second))
+		units.FormatSize(quota), when(f.Now, time.Duration(left*float64(time.Second))), units.FormatSize(used), units.FormatSize(int64(growth*3600)), period.Round(time.Second))
 	if !compacted {
 		finding.Happened += " Its history has never been compacted."
 	}
