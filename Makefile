@@ -149,9 +149,8 @@ lint: ## golangci-lint on new code (installs it)
 proto: ## generate the code of the services in .proto files
 	cd test && $(GO) run ./tools/protogen
 
-kubeschema: ## generate the names of Kubernetes' fields for the web console
-	cd test/tools/kubeschema && $(GO) run . ../../../internal/api/console/app/schema.js
-	cp internal/api/console/app/schema.js internal/base/kubeobject/schema.js
+kubeschema: ## generate the names of Kubernetes' fields
+	cd test/tools/kubeschema && $(GO) run . ../../../internal/base/kubeobject/schema.txt
 
 release: ## build binaries, packages and the container image into dist (ARGS="-only linux-amd64" for one platform)
 	cd packaging/release && $(GO) run . $(ARGS)

@@ -43,6 +43,7 @@ type clientListeners struct {
 	tls      *certs.Reloader // nil if no URL uses TLS
 	grpc     grpcServer
 	loopback *loopback
+	console  *console.Handler // nil if it is disabled
 
 	httpServer, metricsServer *http.Server
 }
@@ -148,9 +149,10 @@ func (d *clientListeners) build(s *Server) error {
 		})
 		o.Gateway, o.KV = s.services.Gate().Handler(o.Gateway, web.IsBidirectional), s.services.Gate().Handler(kv, web.IsBidirectional)
 		if c.EnableConsole {
-			if o.Console, err = console.New(func() bool { return s.data.machine.Auth().View().Enabled() }); err != nil {
+			if d.console, err = s.newConsole(); err != nil {
 				return err
 			}
+			o.Console = s.services.Gate().Handler(d.console, web.IsBidirectional)
 		}
 	}
 	o.JoinToken, o.Members = http.HandlerFunc(s.serveJoinToken), http.HandlerFunc(s.serveMembers)
@@ -204,6 +206,9 @@ func (d *clientListeners) goroutines(ctx context.Context) (runs []func() error) 
 		})
 	}
 	add(d.loopback.serve)
+	if d.console != nil {
+		add(func() error { d.console.Run(ctx); return nil })
+	}
 	if d.tls != nil {
 		add(func() error { return d.tls.Run(ctx) })
 	}

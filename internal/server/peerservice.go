@@ -29,8 +29,11 @@ type peerService struct {
 
 // HandleRequest implements peer.RequestHandler.
 func (a *peerService) HandleRequest(ctx context.Context, from uint64, kind peer.RequestKind, body []byte) ([]byte, error) {
-	if kind == peer.RequestStatus {
+	switch kind {
+	case peer.RequestStatus:
 		return json.Marshal(a.s.ownStatus())
+	case peer.RequestSelfReport, peer.RequestLoad:
+		return a.s.answerConsole(kind, body)
 	}
 	return peer.LeaderRequestHandler{Lessor: a.lessor, Promoter: a.promoter, Transfers: a.replica}.HandleRequest(ctx, from, kind, body)
 }

@@ -1,6 +1,7 @@
 package console
 
 import (
+	"context"
 	"crypto/sha256"
 	"embed"
 	"encoding/hex"
@@ -10,6 +11,9 @@ import (
 	"net/http"
 	"path"
 	"strings"
+	"time"
+
+	"github.com/keelson-db/keelson/internal/service/doctor"
 )
 
 // Path is the path below which the console is served.
@@ -30,19 +34,36 @@ type file struct {
 	tag       string // its ETag
 }
 
-// handler serves the files to clients that are permitted to use the console.
-type handler struct {
-	files        map[string]file // by URL path
-	usersEnabled func() bool
+// Handler serves Path to clients that are permitted to use the console.
+type Handler struct {
+	options  Options
+	files    map[string]file // by URL path
+	examiner *doctor.Examiner
+	trend    *trend
+	decoding chan struct{} // full while values are decoded, which takes a multiple of their size
 }
 
-// New returns the handler for Path. usersEnabled reports whether requests to the services need a login.
-func New(usersEnabled func() bool) (http.Handler, error) {
+// New returns the handler for Path.
+func New(o Options) (*Handler, error) {
 	files, err := readFiles()
 	if err != nil {
 		return nil, fmt.Errorf("read the files of the console: %w", err)
 	}
-	return &handler{files: files, usersEnabled: usersEnabled}, nil
+	return &Handler{
+		options: o, files: files, examiner: doctor.NewExaminer(o.Member), trend: &trend{metrics: o.Metrics}, decoding: make(chan struct{}, 1),
+	}, nil
+}
+
+// Run records the points of the charts until ctx is done.
+func (h *Handler) Run(ctx context.Context) {
+	for {
+		h.trend.record()
+		select {
+		case <-time.After(trendInterval):
+		case <-ctx.Done():
+			return
+		}
+	}
 }
 
 func readFiles() (map[string]file, error) {
@@ -71,7 +92,7 @@ func mediaType(name string) string {
 }
 
 // ServeHTTP implements http.Handler.
-func (h *handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	header := w.Header()
 	header.Set("Content-Security-Policy", policy)
 	header.Set("Cross-Origin-Opener-Policy", "same-origin")
@@ -82,6 +103,10 @@ func (h *handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	header.Set("Cache-Control", "no-cache")
 	if !h.permitted(r) {
 		http.Error(w, refusal, http.StatusForbidden)
+		return
+	}
+	if route, ok := strings.CutPrefix(r.URL.Path, apiPath); ok {
+		h.serveAPI(w, r, route)
 		return
 	}
 	f, ok := h.files[r.URL.Path]
@@ -113,8 +138,8 @@ or serve clients over TLS (--cert-file and --key-file), or add users (keelson et
 // permitted reports whether a request may get the console: over TLS, with users, or else from this machine and for a
 // loopback name. With another name, the page would belong to a site whose name leads to this machine (DNS rebinding), or
 // the request would come through a proxy.
-func (h *handler) permitted(r *http.Request) bool {
-	if r.TLS != nil || h.usersEnabled() {
+func (h *Handler) permitted(r *http.Request) bool {
+	if r.TLS != nil || h.options.Member.UsersEnabled() {
 		return true
 	}
 	client, _, err := net.SplitHostPort(r.RemoteAddr)

@@ -8,6 +8,8 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	"github.com/prometheus/client_golang/prometheus"
 )
 
 // maxAppBytes is the limit for all files of the console together (bytes).
@@ -15,7 +17,7 @@ const maxAppBytes = 300_000
 
 func newHandler(t *testing.T, users bool) http.Handler {
 	t.Helper()
-	h, err := New(func() bool { return users })
+	h, err := New(Options{Member: member{users}, Metrics: prometheus.NewRegistry()})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -42,7 +42,7 @@ type maintenanceServer struct {
 	log             *slog.Logger
 }
 
-func maintenanceMethods(d Deps) serviceMethods {
+func maintenanceMethods(d Deps) (*maintenanceServer, serviceMethods) {
 	down := &downgradeServer{
 		headers: d.headers(), machine: d.Machine, replica: d.Replica, release: d.StorageVersion,
 		proposals: newTypedProposer[*pb.DowngradeResponse](d, "DowngradeInfoSet", nil),
@@ -56,7 +56,7 @@ func maintenanceMethods(d Deps) serviceMethods {
 	}
 	hashes := &hashServer{headers: d.headers(), machine: d.Machine, versions: down.versions, metrics: d.Metrics.MVCC}
 	snapshots := &snapshotServer{machine: d.Machine, versions: down.versions, took: d.Metrics.Disk.BackendSnapshot, log: d.Log, stallTimeout: snapshotStallTimeout}
-	return serviceMethods{
+	return m, serviceMethods{
 		unary: map[string]unaryMethod{
 			"Alarm":      preauthorizedMethod(d.access(), m.alarm),
 			"Defragment": preauthorizedMethod(d.access(), defragmentServer{d}.defragment),
@@ -73,6 +73,13 @@ func maintenanceMethods(d Deps) serviceMethods {
 // status returns the state of this member. It contacts no other member and waits for nothing, because
 // operators use it when nothing else answers.
 func (s *maintenanceServer) status(context.Context, *pb.StatusRequest) (*pb.StatusResponse, error) {
+	return s.ownStatus(), nil
+}
+
+// Status returns what Maintenance.Status answers. The caller must be a user while authentication is enabled.
+func (s *Services) Status() *pb.StatusResponse { return s.maintenance.ownStatus() }
+
+func (s *maintenanceServer) ownStatus() *pb.StatusResponse {
 	st := s.replica.Status()
 	total, inUse := s.databaseBytes()
 	out := &pb.StatusResponse{
@@ -114,7 +121,7 @@ func (s *maintenanceServer) status(context.Context, *pb.StatusRequest) (*pb.Stat
 	if s.backups != nil {
 		keelsonpb.AttachBackups(out, s.backups())
 	}
-	return out, nil
+	return out
 }
 
 // errTransferTimeout is etcd's error for a failed leadership transfer; it has no code there.

@@ -37,6 +37,7 @@ type Services struct {
 	descs       []*grpc.ServiceDesc
 	starters    map[string]grpchttp2.Starter // by full name of the method
 	access      access
+	maintenance *maintenanceServer
 	gate        *admission.Gate
 }
 
@@ -67,7 +68,9 @@ func New(d Deps) *Services {
 	s.add(d, &pb.Watch_ServiceDesc, watchMethods(d))
 	s.add(d, &pb.Lease_ServiceDesc, leaseMethods(d))
 	s.add(d, &pb.Cluster_ServiceDesc, clusterMethods(d))
-	s.add(d, &pb.Maintenance_ServiceDesc, maintenanceMethods(d))
+	maintenance, methods := maintenanceMethods(d)
+	s.maintenance = maintenance
+	s.add(d, &pb.Maintenance_ServiceDesc, methods)
 	s.add(d, &pb.Auth_ServiceDesc, authMethods(d))
 	s.add(d, &lockpb.Lock_ServiceDesc, lockMethods(d))
 	s.add(d, &electionpb.Election_ServiceDesc, electionMethods(d))

@@ -115,6 +115,7 @@ func NewHandler(o HandlerOptions) http.Handler {
 	}
 	if o.Console != nil {
 		mux.Handle("GET /ui/", o.Console)
+		mux.Handle("POST /ui/api/", o.Console)
 	}
 	if o.JoinToken != nil {
 		mux.Handle("/keelson/join-token", o.JoinToken)

@@ -12,7 +12,7 @@ import (
 
 // schemaFile is written by "make kubeschema". Its header explains its two tables, which are between backquotes.
 //
-//go:embed schema.js
+//go:embed schema.txt
 var schemaFile string
 
 // field describes a field of a message.

@@ -22,6 +22,8 @@ const (
 	RequestPromote        RequestKind = 3 // member (8); empty response
 	RequestReportTransfer RequestKind = 4 // log index (8); empty response
 	RequestStatus         RequestKind = 6 // empty; response: the state of the member in JSON
+	RequestSelfReport     RequestKind = 7 // empty; response: a doctor.SelfReport
+	RequestLoad           RequestKind = 8 // a TopRequest in JSON; response: a TopResponse in JSON
 	requestDial           RequestKind = 5 // empty request and response: the receiver dials the sender, which then sends HTTP requests on that connection
 )
 

@@ -3,13 +3,14 @@
 //
 // Gather collects facts from every member: its status, its metrics twice, its clock and its certificates. Diagnose
 // turns facts into findings. It consists of pure functions, one for each subject, so that every rule can be tested
-// with invented facts; test/e2e/doctor injects the faults into real members.
+// with invented facts; test/e2e/doctor injects the faults into real members. An Examiner collects the same facts
+// inside a member, for the console: each member sends a SelfReport over the peer connections.
 //
 // A rule reports the cause and not its consequences, and reports nothing rather than something wrong: a wrong advice
 // costs an operator more than a missing one. Thresholds are constants beside their rule.
 //
 // # Goroutines and limits
 //
-// Gather starts a few goroutines for each member and waits for them. Options.Timeout limits each request, and
-// maxMetricsBytes the size of a member's metrics. Nothing is written to the cluster.
+// Gather and Examine start a few goroutines for each member and wait for them. Options.Timeout or reportTimeout limits
+// each request, and maxMetricsBytes the size of a member's metrics. Nothing is written to the cluster.
 package doctor

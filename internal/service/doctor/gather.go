@@ -146,15 +146,18 @@ func (g *gatherer) sample(ctx context.Context, m *Member) (s *Metrics, err error
 		if s, err = g.metrics(ctx, endpoint); err != nil {
 			continue
 		}
-		// The member has read its clock at some time during the request.
-		took := time.Since(began)
-		if clock := s.value("keelson_time_seconds", ""); clock > 0 && (!m.Clock.Known || took/2 < m.Clock.Error) {
-			theirs := time.Unix(0, int64(clock*1e9))
-			m.Clock = Offset{Known: true, By: theirs.Sub(began.Add(took / 2)), Error: took / 2}
-		}
+		m.compareClock(s, began, time.Since(began))
 		return s, nil
 	}
 	return nil, err
+}
+
+// compareClock sets Clock from metrics, unless it is known better. The member has read its clock at some time during the request.
+func (m *Member) compareClock(s *Metrics, began time.Time, took time.Duration) {
+	if clock := s.value("keelson_time_seconds", ""); clock > 0 && (!m.Clock.Known || took/2 < m.Clock.Error) {
+		theirs := time.Unix(0, int64(clock*1e9))
+		m.Clock = Offset{Known: true, By: theirs.Sub(began.Add(took / 2)), Error: took / 2}
+	}
 }
 
 func (g *gatherer) metrics(ctx context.Context, endpoint string) (*Metrics, error) {

@@ -77,7 +77,7 @@ func (s *Metrics) histogram(name, label string) (d durations) {
 func (m *Member) between(name, label string) durations {
 	d, before := m.Last.histogram(name, label), m.First.histogram(name, label)
 	d.count, d.sum = d.count-before.count, d.sum-before.sum
-	for i := range before.upTo {
+	for i := range min(len(before.upTo), len(d.upTo)) { // a restart removes series
 		d.upTo[i] -= before.upTo[i]
 	}
 	return d

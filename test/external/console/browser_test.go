@@ -51,7 +51,7 @@ func findBrowser(t *testing.T) string {
 	return ""
 }
 
-// openPage starts a browser and opens the console of a member.
+// openPage starts a browser and opens the keys in the console of a member.
 func openPage(t *testing.T, url string) *page {
 	t.Helper()
 	options := append(chromedp.DefaultExecAllocatorOptions[:],
@@ -81,7 +81,7 @@ func openPage(t *testing.T, url string) *page {
 		}
 	}()
 	t.Cleanup(func() { closePage(); <-checked })
-	p.do(chromedp.Navigate(url + "/ui/"))
+	p.do(chromedp.Navigate(url + "/ui/#/keys/"))
 	return p
 }
 

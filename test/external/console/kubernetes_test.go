@@ -5,6 +5,7 @@ import (
 	"os"
 	"path/filepath"
 	"reflect"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -27,18 +28,14 @@ func kubernetesSamples(t *testing.T) string {
 	return filepath.Join(module.Dir, "testdata", "HEAD")
 }
 
-// decodeAll returns all values in a directory of keys as YAML, decoded by the page. Kinds that schema.js lacks are left out.
+// decodeAll returns all values in a directory of keys as the page shows them, in YAML. Kinds that the schema lacks are left out.
 const decodeAll = `(async () => {
-	const { kinds } = await import("./schema.js");
-	const { decodeObject } = await import("./kubernetes.js");
-	const { toYAML } = await import("./value.js");
-	const list = await (await fetch("/kv/samples/?prefix&keys")).json();
-	const all = {};
-	for (const { key } of list.kvs) {
-		const object = decodeObject(new Uint8Array(await (await fetch("/kv/" + key)).arrayBuffer()));
-		if (kinds.includes("\n" + object.apiVersion + " " + object.kind + " ")) all[key.slice("samples/".length)] = toYAML(object);
-	}
-	return all;
+	const { decodeObjects, objectOf } = await import("./kubernetes.js");
+	const { formsOf } = await import("./value.js");
+	const { kvs } = await (await fetch("/kv/samples/?prefix")).json();
+	await decodeObjects(kvs);
+	const known = kvs.filter((kv) => objectOf(kv) && KINDS.includes("\n" + objectOf(kv).apiVersion + " " + objectOf(kv).kind + " "));
+	return Object.fromEntries(known.map((kv) => [kv.key.slice("samples/".length), formsOf(kv)[0].text()]));
 })()`
 
 // TestKubernetesObjects decodes a sample of every kind that a cluster stores, with all fields set, and compares it with
@@ -60,7 +57,12 @@ func TestKubernetesObjects(t *testing.T) {
 		put(t, c, "samples/"+strings.TrimSuffix(filepath.Base(file), ".pb"), string(value))
 	}
 	p := openPage(t, n.URL())
-	decoded, err := chromedp.Run(p.ctx, chromedp.Evaluate[map[string]string](decodeAll, chromedp.EvalAwaitPromise))
+	schema, err := os.ReadFile("../../../internal/base/kubeobject/schema.txt")
+	if err != nil {
+		t.Fatal(err)
+	}
+	script := strings.Replace(decodeAll, "KINDS", strconv.Quote(string(schema)), 1)
+	decoded, err := chromedp.Run(p.ctx, chromedp.Evaluate[map[string]string](script, chromedp.EvalAwaitPromise))
 	if err != nil {
 		p.fail(err)
 	}
@@ -72,12 +74,15 @@ func TestKubernetesObjects(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		var got, want any
+		var got, want map[string]any
 		if err := yaml.Unmarshal([]byte(text), &got); err != nil {
 			t.Errorf("%s is no valid YAML: %v\n%.1000s", name, err, text)
 		}
 		if err := json.Unmarshal(sample, &want); err != nil {
 			t.Fatal(err)
+		}
+		if metadata, ok := want["metadata"].(map[string]any); ok {
+			delete(metadata, "managedFields") // kubectl hides them too
 		}
 		if !reflect.DeepEqual(got, want) {
 			t.Errorf("%s is decoded as\n%.3000s\nwant\n%.3000s", name, text, sample)

@@ -26,6 +26,7 @@ func TestLargeDifferences(t *testing.T) {
 		put(t, c, one.key, strings.ReplaceAll(one.value, "X", "1"))
 		put(t, c, one.key, strings.ReplaceAll(one.value, "X", "2"))
 		p.do(chromedp.Navigate(n.URL() + "/ui/"))
+		p.press("Keys")
 		p.press(one.key)
 		p.press("History")
 		p.see(one.want)

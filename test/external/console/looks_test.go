@@ -73,7 +73,7 @@ func TestLooks(t *testing.T) {
 	load(t, c)
 	p := openPage(t, cluster.Followers(t)[0].URL())
 	for _, view := range []struct{ path, text string }{
-		{"keys/", "greeting"}, {"keys/app/config", "12345678901234567890"}, {"keys/app/limits.yaml", "per client"}, {"new/app/", "Expires after"},
+		{"health/", "3 of 3 voters"}, {"keys/", "greeting"}, {"keys/app/config", "12345678901234567890"}, {"keys/app/limits.yaml", "per client"}, {"new/app/", "Expires after"},
 		{"live/", "temperature"}, {"leases/", "hosts/a"}, {"cluster/", "sensors/"}, {"access/", "There are no users"},
 	} {
 		p.do(chromedp.Evaluate[chromedp.Void](fmt.Sprintf("location.hash = %q", "#/"+view.path)))

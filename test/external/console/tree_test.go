@@ -86,7 +86,7 @@ func TestTreeWithoutMouse(t *testing.T) {
 
 	press("/")
 	p.await(`document.activeElement.type === "search"`)
-	p.enter("Go to key", "m/27") // the driver also types the character of a key that the page has handled
+	p.enter("Find a key", "m/27") // the driver also types the character of a key that the page has handled
 	p.await(`document.querySelectorAll("[role=option]").length === 12`)
 	press(kb.ArrowDown, kb.ArrowDown, kb.Enter)
 	p.see("value 2701")

@@ -1,5 +1,5 @@
-// Command kubeschema writes the names of the fields of Kubernetes' objects into the console, which decodes the objects
-// that Kubernetes stores. It reads them from the tags of Kubernetes' Go types. `make kubeschema` runs it; a new release of
+// Command kubeschema writes the names of the fields of Kubernetes' objects into package kubeobject, which decodes the
+// objects that Kubernetes stores. It reads them from the tags of Kubernetes' Go types. `make kubeschema` runs it; a new release of
 // Kubernetes is a new version in go.mod.
 package main
 
@@ -89,7 +89,7 @@ func main() {
 	}
 	var file bytes.Buffer
 	fmt.Fprintf(&file, header, release())
-	fmt.Fprintf(&file, "export const kinds = `\n%s`;\n\nexport const messages = `%s`;\n", strings.Join(kinds, "\n"), strings.Join(s.messages, "\n"))
+	fmt.Fprintf(&file, "kinds = `\n%s`\n\nmessages = `%s`\n", strings.Join(kinds, "\n"), strings.Join(s.messages, "\n"))
 	if err := os.WriteFile(os.Args[1], file.Bytes(), 0o644); err != nil { //nolint:gosec // a source file
 		log.Fatal(err)
 	}

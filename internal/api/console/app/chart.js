@@ -1,52 +1,64 @@
-// Line charts of the last minutes.
+// Line charts over time.
 
 import { h, svg } from "./dom.js";
 
-const longestPause = 10; // seconds between two values that a line connects
-const shortestSpan = 30; // seconds; a chart begins with it and grows
+const longestPause = 30_000; // milliseconds between two values that a line connects
+const shortestSpan = 120_000; // milliseconds; a chart begins with it and grows
+const tickMinutes = [1, 2, 5, 10, 15], maxTicks = 4;
 const width = 360, height = 96; // in the units of the drawing, which is as wide as there is room
 
-/**
- * A chart with one or two lines. format turns a value into text. add takes the time in seconds and a value for each line;
- * undefined leaves a gap.
- */
+/** A chart with one or two lines. lines maps fields of the points to their names, and format turns a value into text. */
 export class Chart {
-  #points = [];
-  #longest;
+  #fields;
   #format;
   #current;
   #top = h("span", { class: "scale" });
+  #axis = h("div", { class: "axis" });
   #drawing = svg("svg", { viewBox: `0 0 ${width} ${height}`, preserveAspectRatio: "none", "aria-hidden": "true" });
 
-  constructor(title, lines, format, windowSeconds) {
-    this.#longest = windowSeconds;
+  constructor(title, lines, format) {
+    this.#fields = Object.keys(lines);
     this.#format = format;
-    this.#current = lines.map(() => h("strong", {}, "–"));
+    this.#current = this.#fields.map(() => h("strong", {}, "–"));
     this.element = h("figure", { class: "chart" }, h("figcaption", {}, h("h2", {}, title),
-      h("div", { class: "legend" }, lines.map((name, i) => h("span", { class: `line-${i}` }, name, " ", this.#current[i])))),
-    h("div", { class: "plot" }, this.#top, this.#drawing));
+      h("div", { class: "legend" }, Object.values(lines).map((name, i) => h("span", { class: `line-${i}` }, name, " ", this.#current[i])))),
+    h("div", { class: "plot" }, this.#top, this.#drawing), this.#axis);
   }
 
-  add(time, values) {
-    this.#points = [...this.#points.filter((p) => p.time > time - this.#longest), { time, values }];
-    const span = Math.max(shortestSpan, time - this.#points[0].time);
-    if (this.#points.length > 1 && time - this.#points.at(-2).time > longestPause) this.#points.splice(-1, 0, { time: time - 1, values: values.map(() => undefined) });
-    const highest = Math.max(...this.#points.flatMap((p) => p.values.filter((v) => v !== undefined)), 0);
+  /** Shows points, the oldest first, each with a time in milliseconds. A field that a point lacks leaves a gap. */
+  draw(points) {
+    const last = points.at(-1);
+    if (!last) return;
+    const span = Math.max(shortestSpan, last.time - points[0].time);
+    const highest = Math.max(...points.flatMap((p) => this.#fields.map((field) => p[field] ?? 0)));
     const scale = ceiling(highest);
-    const x = (t) => width - (time - t) / span * width;
-    const y = (v) => height - 1 - v / scale * (height - 6);
-    this.#drawing.replaceChildren(...values.map((_, line) => {
-      let path = "", drawing = false;
-      for (const point of this.#points) {
-        const value = point.values[line];
-        if (value !== undefined) path += `${drawing ? "L" : "M"}${x(point.time).toFixed(1)} ${y(value).toFixed(1)}`;
-        drawing = value !== undefined;
-      }
-      return svg("path", { d: path, class: `line-${line}` });
+    const x = (t) => width - (last.time - t) / span * width;
+    const y = (v) => height - 1 - v / scale * (height - 2);
+    const line = (field) => points.map((p, i) => {
+      if (p[field] === undefined) return "";
+      const connected = points[i - 1]?.[field] !== undefined && p.time - points[i - 1].time <= longestPause;
+      return `${connected ? "L" : "M"}${x(p.time).toFixed(1)} ${y(p[field]).toFixed(1)}h0`; // h0 draws a lone point
+    }).join("");
+    const times = ticks(last.time, span);
+    this.#drawing.replaceChildren(svg("path", { class: "grid", d: `M0 1H${width}${times.map((t) => `M${x(t).toFixed(1)} 1V${height}`).join("")}` }),
+      ...this.#fields.map((field, i) => svg("path", { d: line(field), class: `line-${i}` })));
+    this.#axis.replaceChildren(...times.map((t) => {
+      const at = new Date(t);
+      const label = h("time", { datetime: at.toISOString(), title: at.toString() }, at.toLocaleTimeString([], { hour: "2-digit", minute: "2-digit", hourCycle: "h23" }));
+      label.style.left = `clamp(1.2em, ${100 * x(t) / width}%, 100% - 1.2em)`;
+      return label;
     }));
     this.#top.textContent = highest ? this.#format(scale) : "";
-    values.forEach((value, i) => { this.#current[i].textContent = value === undefined ? "–" : this.#format(value); });
+    this.#fields.forEach((field, i) => { this.#current[i].textContent = last[field] === undefined ? "–" : this.#format(last[field]); });
   }
+}
+
+/** Returns a few round times of a span. */
+function ticks(end, span) {
+  const step = 60_000 * (tickMinutes.find((minutes) => span <= maxTicks * minutes * 60_000) ?? tickMinutes.at(-1));
+  const times = [];
+  for (let t = Math.ceil((end - span) / step) * step; t <= end; t += step) times.push(t);
+  return times;
 }
 
 /** The next larger number of the form 1, 2 or 5 times a power of ten. */

@@ -21,10 +21,13 @@ function fill(element, properties, children) {
   return element;
 }
 
-/** Returns a table that scrolls where there is no room. A column is a name, or a name and the class of its cells. */
-export function table(label, columns, body) {
+/**
+ * Returns a table that scrolls where there is no room. A column is a name, or a name and the class of its cells. In a table
+ * of the class "stacked", a phone shows each row's cell of the class "key" on a line of its own.
+ */
+export function table(label, columns, body, classes = "") {
   const head = columns.map((column) => [column].flat()).map(([name, kind]) => h(name ? "th" : "td", { scope: name ? "col" : false, class: kind }, name));
-  return h("div", { class: "table", tabindex: "0", role: "region", "aria-label": label }, h("table", {}, h("thead", {}, h("tr", {}, head)), body));
+  return h("div", { class: `table ${classes}`, tabindex: "0", role: "region", "aria-label": label }, h("table", {}, h("thead", {}, h("tr", {}, head)), body));
 }
 
 /** Returns a button that shows the error of its action beside it, and ignores clicks while the action runs. */

@@ -3,6 +3,7 @@
 import { ask, button, count, h, notify, timeElement } from "./dom.js";
 import { Name, Problem, fromBase64, readVersions, unchangedSince, undo, writeKey } from "./api.js";
 import { diffElement } from "./diff.js";
+import { decodeObjects } from "./kubernetes.js";
 import { formsOf } from "./value.js";
 
 const maxPreviewKeys = 100; // that the preview of an undo shows
@@ -22,6 +23,7 @@ export async function historyElement(name, changed = () => {}) {
   const show = (version, before) => list.append(versionElement(name, version, before, current, changed));
   const more = async () => {
     const page = await readVersions(name, next);
+    await decodeObjects(page.versions);
     for (const version of page.versions) {
       current ??= version;
       if (newer) show(newer, version);
@@ -73,7 +75,7 @@ export async function undoRevision(revision, name, changed) {
   if (!preview.keys.length) throw new Problem(404, `Nothing is known about revision ${revision} any more.`);
   const blocked = preview.keys.filter((key) => key.changed_since);
   if (blocked.length) throw new Problem(409, `${Name.fromEntry(blocked[0]).text} has changed again since. Restore the version that you want instead.`);
-  const sure = await ask(`Undo revision ${count(revision)}?`, previewElements(preview), "Undo");
+  const sure = await ask(`Undo revision ${count(revision)}?`, await previewElements(preview), "Undo");
   if (!sure) return;
   const done = await undo(scope, revision);
   notify(`Undone as revision ${done.revision}`);
@@ -83,11 +85,12 @@ export async function undoRevision(revision, name, changed) {
 const exists = (version) => version && !version.deleted;
 
 /** Returns what an undo does: the totals, then the keys, first those that it deletes. */
-function previewElements({ keys, partial, unknown }) {
+async function previewElements({ keys, partial, unknown }) {
   const deleted = keys.filter((key) => !exists(key.restored));
   const changed = keys.filter((key) => exists(key.restored) && exists(key.current));
   const restored = keys.filter((key) => exists(key.restored) && !exists(key.current));
   const shown = [...deleted, ...changed, ...restored].slice(0, maxPreviewKeys);
+  await decodeObjects(shown.flatMap((key) => [key.current, key.restored]));
   return [
     h("p", {}, h("strong", {}, `Keys: ${count(deleted.length)} to delete, ${count(changed.length)} to change, ${count(restored.length)} to restore.`)),
     partial && h("p", {}, h("strong", {}, "This undo is partial: "), "the same transaction also changed other keys, which stay as they are."),

@@ -4,11 +4,10 @@ import { ask, button, bytes, count, h, notify } from "./dom.js";
 import { deleteKey, readKey, unchangedSince, watch, writeKey } from "./api.js";
 import { diffElement } from "./diff.js";
 import { historyElement } from "./history.js";
-import { codeElement, formsOf } from "./value.js";
+import { decodeObjects, objectOf } from "./kubernetes.js";
+import { codeElement, formsOf, sizeOf } from "./value.js";
 
 const drawInterval = 250; // milliseconds
-
-const sizeOf = (entry) => (entry.value_base64 ? Math.floor(entry.value_base64.replace(/=+$/, "").length * 3 / 4) : new TextEncoder().encode(entry.value ?? "").length);
 
 /** Returns the path of a key with a link back to the tree, which is shown where there is no room for both. */
 export const heading = (text) => h("header", { class: "heading" }, h("a", { class: "back", href: "#/keys/" }, "‹ Keys"), h("h1", {}, text));
@@ -22,13 +21,15 @@ export class KeyPane {
   #facts = h("dl", { class: "facts" });
   #body = h("div", { class: "body" });
   #tab = "value";
+  #shownRevision = 0; // of the value in view; objects may be decoded out of order
   #drawing = 0; // timer that shows the next changes
 
-  constructor(name, changed) {
+  /** missing is called if the key does not exist at first. */
+  constructor(name, changed, missing) {
     this.#name = name;
     this.#changed = changed;
     this.element = h("article", {}, heading(name.text), this.#facts, this.#body);
-    this.#read().catch((err) => this.#body.replaceChildren(h("p", { class: "problem", role: "alert" }, err.message)));
+    this.#read(missing).catch((err) => this.#body.replaceChildren(h("p", { class: "problem", role: "alert" }, err.message)));
   }
 
   close() { this.#stopped.abort(); }
@@ -40,8 +41,9 @@ export class KeyPane {
     });
   }
 
-  async #read() {
+  async #read(missing) {
     this.#entry = await this.#current();
+    if (!this.#entry && !this.#stopped.signal.aborted) await missing();
     this.#render();
     watch(this.#name.url + "?watch", this.#stopped.signal, (events) => this.#follow(events.at(-1)), (state) => {
       if (state === "live") this.#catchUp().catch(() => {}); // the watch goes on, and a problem of it ends it
@@ -101,19 +103,23 @@ export class KeyPane {
       tab("value", "Value", () => this.#showValue()), tab("history", "History", () => this.#showHistory())), h("span", { class: "space" }), actions);
   }
 
-  #showValue() {
+  async #showValue() {
     this.#tab = "value";
     if (!this.#entry) return this.#render();
-    const forms = formsOf(this.#entry);
+    const entry = this.#entry;
+    await decodeObjects([entry]).catch((err) => notify(`The object is shown as bytes. ${err.message}`, "error"));
+    if (this.#tab !== "value" || !this.#entry || entry.mod_revision < this.#shownRevision) return;
+    this.#shownRevision = entry.mod_revision;
+    const forms = formsOf(entry);
     const form = forms.find((f) => f.name === this.#form) ?? forms[0];
-    const editable = this.#entry.value_base64 === undefined;
+    const editable = entry.value_base64 === undefined && !objectOf(entry);
     this.#body.replaceChildren(this.#tabs(
       forms.length > 1 && h("select", { "aria-label": "Form", onchange: (e) => { this.#form = e.target.value; this.#showValue(); } },
         forms.map((f) => h("option", { selected: f === form }, f.name))),
       navigator.clipboard && button("Copy", async () => { await navigator.clipboard.writeText(form.text()); notify("Copied"); }),
       editable && button("Edit", () => this.#edit(), { "data-key": "e", title: "Edit (e)" }),
       button("Delete", () => this.#delete(), { class: "danger" })),
-    this.#entry.value === "" ? h("p", { class: "empty" }, "The value is empty.") : codeElement(form.text(), form.language));
+    entry.value === "" ? h("p", { class: "empty" }, "The value is empty.") : codeElement(form.text(), form.language));
   }
 
   async #showHistory() {

@@ -1,16 +1,12 @@
 // Changes as they happen, of all keys with a prefix.
 
-import { bytes, count, h, table } from "./dom.js";
-import { Name, fromBase64, watch } from "./api.js";
+import { count, h, table } from "./dom.js";
+import { Name, watch } from "./api.js";
+import { homePrefix, readableRoots } from "./roots.js";
+import { previewOf } from "./value.js";
 
 const maxShown = 200;
 const drawInterval = 200; // milliseconds; thousands of changes per second must not keep the page busy
-const maxPreview = 160; // characters of a value
-
-function preview(entry) {
-  if (entry.value_base64 !== undefined) return `${bytes(fromBase64(entry.value_base64).length)} of binary data`;
-  return (entry.value ?? "").slice(0, maxPreview).replace(/\s+/g, " ");
-}
 
 /** Returns the controls that live and past changes share, beside those of the view. */
 export function changesToolbar(view, ...controls) {
@@ -25,12 +21,13 @@ export function changesToolbar(view, ...controls) {
 }
 
 export async function liveView(signal) {
+  const home = homePrefix(await readableRoots());
   const state = h("span", { class: "muted", role: "status" });
   const rows = h("tbody", { class: "live" });
   const pause = h("button", { type: "button", "aria-pressed": "false", "data-key": "p", title: "Pause (p)", onclick: () => setPaused(pause.getAttribute("aria-pressed") !== "true") }, "Pause");
   const toolbar = changesToolbar("live", pause, state);
   const element = h("div", { class: "page" }, h("h1", { class: "unseen" }, "Live changes"), toolbar.element,
-    table("Changes", ["Time", "Revision", "Change", "Key", "Value"], rows));
+    table("Changes", ["Time", "Revision", "Change", "Key", "Value"], rows, "stacked"));
 
   let recent = []; // the newest first
   let total = 0, paused = false, connection = "", drawn = 0, started = Date.now();
@@ -41,8 +38,8 @@ export async function liveView(signal) {
     state.textContent = connection !== "live" ? connection : total ? `${count(total)} changes, ${count(Math.round(total * 1000 / Math.max(1000, Date.now() - started)))} per second` : "Waiting for changes …";
     if (!paused) {
       rows.replaceChildren(...recent.map(({ time, type, revision, entry }) => h("tr", {}, h("td", { class: "muted" }, time), h("td", {}, count(revision)),
-        h("td", { class: type }, type), h("td", { class: "mono" }, h("a", { href: `#/keys/${Name.fromEntry(entry).route}` }, Name.fromEntry(entry).text)),
-        h("td", { class: "mono preview" }, type === "put" ? preview(entry) : ""))));
+        h("td", { class: type }, type), h("td", { class: "mono key" }, h("a", { href: `#/keys/${Name.fromEntry(entry).route}` }, Name.fromEntry(entry).text)),
+        h("td", { class: "mono preview" }, type === "put" ? previewOf(entry) : ""))));
     }
   };
   const drawSoon = () => { drawn ||= setTimeout(draw, drawInterval); };
@@ -57,7 +54,7 @@ export async function liveView(signal) {
   return {
     title: "Changes", element,
     open(_, path) {
-      const prefix = Name.fromPath(path);
+      const prefix = path ? Name.fromPath(path) : home;
       toolbar.setPrefix(prefix);
       running.abort();
       running = new AbortController();

@@ -2,10 +2,13 @@
 // it is opened.
 
 import { button, h } from "./dom.js";
-import { call, login, onLoginNeeded, session } from "./api.js";
+import { call, login, onLoginNeeded, request, session } from "./api.js";
+import { banner, examine, followHealth } from "./examination.js";
+import { everything, readableRoots } from "./roots.js";
 
 /** The views by the first part of the page's address. Some share a view. */
 const views = {
+  health: async (signal) => (await import("./health.js")).healthView(signal),
   keys: async (signal) => (await import("./keys.js")).keysView(signal),
   live: async (signal) => (await import("./live.js")).liveView(signal),
   past: async () => (await import("./past.js")).pastView(),
@@ -13,9 +16,11 @@ const views = {
   cluster: async (signal) => (await import("./cluster.js")).clusterView(signal),
   access: async (signal) => (await import("./access.js")).accessView(signal),
 };
-const sharedViews = { new: "keys" };
+const sharedViews = { new: "keys", folder: "keys", find: "keys" };
 const sharedTabs = { past: "live" };
-const tabs = { keys: "Keys", live: "Changes", leases: "Leases", cluster: "Cluster", access: "Users" };
+const tabs = { health: "Health", keys: "Keys", live: "Changes", leases: "Leases", cluster: "Cluster", access: "Users" };
+
+const landingTimeout = 3000; // milliseconds; a cluster that takes longer to tell the permissions is in trouble
 
 const main = h("main", { id: "main", tabindex: "-1" });
 const navigation = h("nav", { "aria-label": "Console" }, Object.entries(tabs).map(([id, label]) => h("a", { href: `#/${id}/` }, label)));
@@ -30,7 +35,7 @@ async function route() {
   if (loginDialog) return; // the login continues with the address that the page has then
   const [, kind = "", path = ""] = location.hash.match(/^#\/(\w+)\/?(.*)$/) ?? [];
   const name = sharedViews[kind] ?? kind;
-  if (!views[name]) return location.replace("#/keys/");
+  if (!views[name]) return land();
   for (const link of navigation.children) {
     if (link.hash === `#/${sharedTabs[name] ?? name}/`) link.setAttribute("aria-current", "page");
     else link.removeAttribute("aria-current");
@@ -40,25 +45,42 @@ async function route() {
       stopped.abort();
       const signal = (stopped = new AbortController()).signal;
       shown = name;
+      main.replaceChildren(h("p", { class: "empty" }, "Reading …")); // without a quorum, that takes seconds
+      view = undefined;
       const opened = await views[name](signal);
       if (signal.aborted) return;
       view = opened;
       main.replaceChildren(view.element);
+      return route(); // the address may have changed within the view meanwhile
     }
+    if (!view) return;
     document.title = `${path ? decodeText(path) : view.title} – Keelson`;
     await view.open?.(kind, path);
   } catch (err) {
+    if (shown !== name) return; // the user has gone on
     shown = "";
     if (err.status !== 401) main.replaceChildren(problem(err));
   }
+}
+
+/** Opens the first screen: the health, or the keys for a user who may read only some. */
+async function land() {
+  const address = location.hash;
+  const roots = await Promise.race([readableRoots().catch(() => undefined), new Promise((resolve) => setTimeout(resolve, landingTimeout))]);
+  if (!loginDialog && location.hash === address) location.replace(roots?.length && roots[0].name !== everything ? "#/keys/" : "#/health/");
 }
 
 const decodeText = (path) => {
   try { return decodeURIComponent(path); } catch { return path; }
 };
 
+function reasonOf({ status, message }) {
+  if (status === 403) return "You have no permission for this.";
+  return /request timed out/.test(message) ? "The cluster has not answered in time. This view needs a quorum." : message;
+}
+
 const problem = (err) => h("div", { class: "page" }, h("div", { class: "problem", role: "alert" },
-  h("p", {}, err.status === 403 ? "You have no permission for this." : err.message)), button("Try again", route));
+  h("p", {}, reasonOf(err))), button("Try again", route));
 
 let loginDialog;
 
@@ -81,6 +103,7 @@ function showLogin() {
     loginDialog.remove();
     loginDialog = undefined;
     showMember().catch(() => {});
+    examine();
     if (main.querySelector("textarea")) return;
     shown = "";
     route();
@@ -91,9 +114,18 @@ function showLogin() {
       h("div", { class: "actions" }, h("button", { type: "submit", class: "primary" }, "Log in"))));
   document.body.append(loginDialog);
   loginDialog.showModal();
+  warnWithoutLeader(error).catch(() => {}); // the login reports a member that does not answer
   if (session.user) {
     user.value = session.user;
     password.focus();
+  }
+}
+
+/** Says if the member has no leader, which its metrics tell without a login. */
+async function warnWithoutLeader(element) {
+  const metrics = await (await request("/metrics?name[]=etcd_server_has_leader")).text();
+  if (/^etcd_server_has_leader 0/m.test(metrics)) {
+    element.textContent ||= "This member has no leader, and a login needs one. Start or reconnect members until a majority runs, or try the console of another member.";
   }
 }
 
@@ -130,11 +162,12 @@ function pressShortcut(e) {
 
 document.body.append(
   h("a", { class: "skip", href: "#main", onclick: (e) => { e.preventDefault(); main.focus(); } }, "Skip to content"),
-  h("header", { class: "top" }, h("a", { class: "brand", href: "#/keys/" }, h("img", { src: "icon.svg", alt: "", width: "20", height: "20" }), "Keelson"),
-    member, navigation, h("span", { class: "space" }), account, themeButton), main);
+  h("header", { class: "top" }, h("a", { class: "brand", href: "#/" }, h("img", { src: "icon.svg", alt: "", width: "20", height: "20" }), "Keelson"),
+    member, navigation, h("span", { class: "space" }), account, themeButton), banner, main);
 setTheme(0);
 onLoginNeeded(showLogin);
 addEventListener("hashchange", route);
 addEventListener("keydown", pressShortcut);
 showMember().catch(() => {});
+followHealth();
 route();

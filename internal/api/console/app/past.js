@@ -1,10 +1,12 @@
 // What has changed since a time: for each key the difference, when and by whom it was last written, and an undo.
 
-import { button, count, h } from "./dom.js";
+import { button, count, h, notify } from "./dom.js";
 import { Name, request } from "./api.js";
 import { diffElement } from "./diff.js";
 import { originOf, textOf, undoRevision } from "./history.js";
+import { decodeObjects } from "./kubernetes.js";
 import { changesToolbar } from "./live.js";
+import { homePrefix, readableRoots } from "./roots.js";
 
 const periods = { "10 minutes": 600, hour: 3600, day: 86400, week: 604800 };
 const pageSize = 200; // changed keys that are read at once
@@ -39,6 +41,7 @@ async function revisionAt(prefix, time) {
 }
 
 export async function pastView() {
+  const home = homePrefix(await readableRoots());
   const list = h("ol", { class: "versions" });
   const summary = h("p", { class: "muted", role: "status" });
   const more = button("More", () => showPage());
@@ -83,7 +86,7 @@ export async function pastView() {
   return {
     title: "Changes", element: h("div", { class: "page" }, h("h1", { class: "unseen" }, "Past changes"), toolbar.element, summary, list, more),
     open(_, path) {
-      prefix = Name.fromPath(path);
+      prefix = path ? Name.fromPath(path) : home;
       toolbar.setPrefix(prefix);
       return show();
     },
@@ -96,7 +99,8 @@ function changeElement({ before, after, ...key }, changed) {
   const existed = before && !before.deleted;
   const what = after?.expired ? "expired" : isDeleted ? "deleted" : existed ? "changed" : "created";
   const content = h("div", {});
-  const open = () => {
+  const open = async () => {
+    await decodeObjects([before, after]).catch((err) => notify(`Objects are shown as bytes. ${err.message}`, "error"));
     if (content.childElementCount) return;
     content.append(diffElement(textOf(before), textOf(after)), h("div", { class: "actions" },
       after && button("Undo the last change", () => undoRevision(after.mod_revision, name, changed)),

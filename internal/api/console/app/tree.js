@@ -26,7 +26,7 @@ export class Tree {
   #choose;
   #roots;
 
-  /** roots are the prefixes to show, or keys if isKey is true. choose is called with the name of a key that the user opens. */
+  /** roots are the prefixes to show, or keys if isKey is true. choose is called with the name and the kind of a row that the user opens. */
   constructor(roots, choose) {
     this.#choose = choose;
     this.#roots = roots;
@@ -166,9 +166,13 @@ export class Tree {
   #activate(i) {
     const row = this.#rows[i];
     this.#active = i;
-    if (row?.kind === "directory") return row.open ? this.#close(i) : this.#open(i);
+    if (row?.kind === "directory") {
+      if (row.open) return this.#close(i);
+      this.#choose(row.name, row.kind);
+      return this.#open(i);
+    }
     if (row?.kind === "gap") return this.#fillGap(row);
-    if (row?.kind === "key") this.#choose(row.name);
+    if (row?.kind === "key") this.#choose(row.name, row.kind);
     this.#render();
   }
 

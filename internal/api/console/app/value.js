@@ -1,30 +1,40 @@
 // Shows a value: as it is, as JSON, as YAML, or in hexadecimal.
 
-import { button, count, h } from "./dom.js";
+import { button, bytes, count, h } from "./dom.js";
 import { fromBase64 } from "./api.js";
-import { decodeObject, isObject } from "./kubernetes.js";
+import { WrittenNumber, parseJSON } from "./json.js";
+import { objectOf } from "./kubernetes.js";
 
 const maxHighlighted = 200_000; // characters; longer texts are shown in one colour, and in full only on request
 const maxDepth = 100; // of JSON that is indented
 const maxIndentation = 4 << 20; // levels, summed over the lines of such JSON
 const maxHexBytes = 64 << 10;
+const maxPreview = 160; // characters
 
-/** Returns the forms in which a value can be shown: the best one first, each with a name and a function for its text. */
+export const sizeOf = (entry) => (entry.value_base64 ? Math.floor(entry.value_base64.replace(/=+$/, "").length * 3 / 4) : new TextEncoder().encode(entry.value ?? "").length);
+
+/** Returns a line about a value. That of a Kubernetes object has none of its data, which may be secret. */
+export function previewOf(entry) {
+  const object = objectOf(entry);
+  if (object) return [object.kind, [object.metadata?.namespace, object.metadata?.name].filter(Boolean).join("/")].join(" ").slice(0, maxPreview);
+  if (entry.value_base64 !== undefined) return `${bytes(sizeOf(entry))} of binary data`;
+  const text = entry.value ?? "";
+  return text.slice(0, maxPreview).replace(/\s+/g, " ") + (text.length > maxPreview ? "…" : "");
+}
+
+/**
+ * Returns the forms in which a value can be shown: the best one first, each with a name and a function for its text. A
+ * Kubernetes object must have passed decodeObjects.
+ */
 export function formsOf(entry) {
-  if (entry.value_base64 === undefined) return textForms(entry.value ?? "");
-  const bytes = fromBase64(entry.value_base64);
-  const hex = { name: "Bytes", language: "", text: () => hexDump(bytes) };
-  if (!isObject(bytes)) return [hex];
-  try {
-    const object = decodeObject(bytes);
-    delete object.metadata?.managedFields; // kubectl hides them too
-    return [
-      { name: "YAML", language: "yaml", text: () => toYAML(object) },
-      { name: "JSON", language: "json", text: () => JSON.stringify(object, null, 2) }, hex,
-    ];
-  } catch {
-    return [hex];
-  }
+  const object = objectOf(entry);
+  if (!object && entry.value_base64 === undefined) return textForms(entry.value ?? "");
+  const hex = { name: "Bytes", language: "", text: () => hexDump(entry.value ? new TextEncoder().encode(entry.value) : fromBase64(entry.value_base64)) };
+  if (!object) return [hex];
+  return [
+    { name: "YAML", language: "yaml", text: () => toYAML(object) },
+    { name: "JSON", language: "json", text: () => JSON.stringify(object, null, 2) }, hex,
+  ];
 }
 
 function textForms(text) {
@@ -41,14 +51,6 @@ function textForms(text) {
     return [original];
   }
 }
-
-/** Number keeps a number as it is written, if JavaScript would round it. */
-class WrittenNumber {
-  constructor(text) { this.text = text; }
-}
-
-const parseJSON = (text) => JSON.parse(text, (_, value, context) =>
-  (typeof value === "number" && context?.source && String(value) !== context.source ? new WrittenNumber(context.source) : value));
 
 const token = /"(?:[^"\\]|\\.)*"|[{}[\],:]|[^\s{}[\],:"]+/g;
 

@@ -1,0 +1,55 @@
+// The findings of "keelson doctor", which the page follows in every view, and the banner for the worst of them.
+
+import { h } from "./dom.js";
+import { request } from "./api.js";
+import { poll, renew } from "./poll.js";
+
+const pause = 2500; // milliseconds
+const timeout = 12_000; // milliseconds; the member waits for the others less than half as long
+
+/** What is known: examination is the last one, and problem says why it is out of date. Listeners of "change" learn of both. */
+export const health = Object.assign(new EventTarget(), { examination: undefined, problem: undefined });
+
+export const banner = h("div", { class: "banners", role: "alert" });
+
+/** The warnings that are about a member that is gone. They are a banner, like all that is critical. */
+const outages = ["member-down", "server-down", "member-unreachable-from-here", "members-disconnected"];
+
+/** Counts the voters: all, those that answer, and how many are needed. */
+export function votes({ members }) {
+  const voters = members.filter((m) => !m.learner);
+  return { all: voters.length, up: voters.filter((m) => m.answers).length, needed: Math.floor(voters.length / 2) + 1 };
+}
+
+function findingsBanner(examination) {
+  const urgent = examination.findings.filter((f) => f.severity === "critical" || outages.includes(f.id));
+  if (!urgent.length) return undefined;
+  const [worst, ...others] = urgent;
+  const { all, up, needed } = votes(examination);
+  const title = up < needed && worst.id === "no-leader" ? `The quorum is lost: ${up} of ${all} voters ${up === 1 ? "answers" : "answer"}.` : worst.happened;
+  return h("div", { class: `banner ${worst.severity}` }, h("p", {}, h("strong", {}, title), " ", worst.meaning),
+    h("p", {}, h("strong", {}, "What to do: "), worst.advice, " ", h("a", { href: "#/health/" }, others.length ? `Details and ${others.length} more` : "Details")));
+}
+
+function silenceBanner({ self = "This member", members = [] } = {}, problem) {
+  const consoles = members.filter((m) => m.name !== self).map((m) => [m.name, m.client_urls?.find((url) => /^https?:/.test(url))]).filter(([, url]) => url);
+  return h("div", { class: "banner critical" },
+    h("p", {}, h("strong", {}, problem.status ? `${self} cannot report its health: ${problem.message}` : `${self} does not answer.`), " What this page shows is out of date."),
+    h("p", {}, h("strong", {}, "What to do: "), "Check your connection and the member's log, or run ", h("code", {}, "keelson doctor"), ".",
+      consoles.length > 0 && [" Other consoles:", consoles.map(([name, url]) => [" ", h("a", { href: `${url}/ui/` }, name)])]));
+}
+
+/** Asks the member for the findings. */
+export async function examine() {
+  try {
+    health.examination = await (await request("/ui/api/health", { signal: AbortSignal.timeout(timeout) })).json();
+    health.problem = undefined;
+  } catch (err) {
+    health.problem = err;
+  }
+  const { examination, problem } = health;
+  renew(banner, problem ? problem.status !== 401 && silenceBanner(examination, problem) : findingsBanner(examination));
+  health.dispatchEvent(new Event("change"));
+}
+
+export const followHealth = () => poll(undefined, pause, examine);
