@@ -213,6 +213,22 @@ groups:
             keelson quota set.
           runbook_url: https://github.com/keelson-db/keelson/blob/main/docs/guide/quotas.md#who-is-held-back
 
+      - alert: KeelsonMemoryLimiting
+        # On average at least one request waits, or some are refused or dropped.
+        expr: >-
+          rate(keelson_memory_wait_seconds_total{job=~".*keelson.*"}[5m]) >= 1
+          or rate(keelson_memory_refused_total{job=~".*keelson.*"}[5m]) > 0
+          or rate(keelson_memory_dropped_total{job=~".*keelson.*"}[5m]) > 0
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Member {{ $labels.instance }} holds clients back: its memory for {{ $labels.pool }} is used up."
+          description: >-
+            Large requests wait or are refused; small ones are not affected. keelson doctor names the clients. Repair them, or
+            give the member more memory and raise --memory-limit.
+          runbook_url: https://github.com/keelson-db/keelson/blob/main/docs/guide/memory.md#who-is-held-back
+
       - alert: KeelsonAlarmNospace
         expr: max by (job) (etcd_debugging_server_alarms{job=~".*keelson.*", alarm_type="NOSPACE"}) == 1
         labels:

@@ -137,6 +137,21 @@ tests:
           - {labels: '{alertname="KeelsonPrefixNearlyFull", prefix="/a/"}', value: 1}
           - {labels: '{alertname="KeelsonQuotaRefusing", prefix="/a/"}', value: 1}
 
+  - name: clients wait for memory, are refused or are dropped, and on one member they wait only briefly
+    interval: 1m
+    input_series:
+      - {series: 'keelson_memory_wait_seconds_total{job="keelson", instance="a", pool="reads"}', values: 0+120x60}
+      - {series: 'keelson_memory_refused_total{job="keelson", instance="b", pool="requests"}', values: 0+1x60}
+      - {series: 'keelson_memory_dropped_total{job="keelson", instance="c", pool="watches"}', values: 0+1x60}
+      - {series: 'keelson_memory_wait_seconds_total{job="keelson", instance="d", pool="reads"}', values: 0+5x60}
+    promql_expr_test:
+      - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
+        eval_time: 30m
+        exp_samples:
+          - {labels: '{alertname="KeelsonMemoryLimiting", instance="a"}', value: 1}
+          - {labels: '{alertname="KeelsonMemoryLimiting", instance="b"}', value: 1}
+          - {labels: '{alertname="KeelsonMemoryLimiting", instance="c"}', value: 1}
+
   - name: the quota is nearly used up, and both alarms are raised
     interval: 1m
     input_series:

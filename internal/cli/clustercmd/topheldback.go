@@ -30,6 +30,9 @@ func printHeldBack(b *strings.Builder, list []topHeldBack) {
 }
 
 func limitName(h *keelsonpb.HeldBack) string {
+	if h.MemoryPool != "" {
+		return fmt.Sprintf("--memory-limit, for %s (waited %.1f s in all, %d refused, %d stalled)", cmdline.Cell(h.MemoryPool), h.WaitedSeconds, h.Refused, h.Dropped)
+	}
 	name, subject := cmdline.Cell(h.Limit), quota.Subject{Prefix: string(h.QuotaPrefix), User: h.QuotaUser}
 	if subject != (quota.Subject{}) {
 		name += " of " + subject.String()

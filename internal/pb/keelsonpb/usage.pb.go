@@ -487,14 +487,21 @@ type HeldBack struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Address string                 `protobuf:"bytes,1,opt,name=address,proto3" json:"address,omitempty"`
 	User    string                 `protobuf:"bytes,2,opt,name=user,proto3" json:"user,omitempty"`
-	// The limit: "bytes", "keys", "reads" or "writes" of a quota.
+	// The limit: "bytes", "keys", "reads" or "writes" of a quota, or "memory" for --memory-limit.
 	Limit string `protobuf:"bytes,3,opt,name=limit,proto3" json:"limit,omitempty"`
 	// The quota: its user or, if that is empty, its prefix.
 	QuotaPrefix []byte `protobuf:"bytes,4,opt,name=quota_prefix,json=quotaPrefix,proto3" json:"quota_prefix,omitempty"`
 	QuotaUser   string `protobuf:"bytes,5,opt,name=quota_user,json=quotaUser,proto3" json:"quota_user,omitempty"`
-	// The requests that were refused, or that would have been if the quota did not only report.
-	Requests      int64 `protobuf:"varint,6,opt,name=requests,proto3" json:"requests,omitempty"`
-	ReportOnly    bool  `protobuf:"varint,7,opt,name=report_only,json=reportOnly,proto3" json:"report_only,omitempty"`
+	// The requests that were refused, or that would have been if the quota did not only report. For "memory", those that
+	// had to wait, were refused or were dropped, since the client was last not held back for a minute.
+	Requests   int64 `protobuf:"varint,6,opt,name=requests,proto3" json:"requests,omitempty"`
+	ReportOnly bool  `protobuf:"varint,7,opt,name=report_only,json=reportOnly,proto3" json:"report_only,omitempty"`
+	// Only for "memory": the pool ("requests", "reads" or "watches"), how many of the requests it refused, how many it
+	// dropped because the client had stalled, and how long all of them waited together.
+	MemoryPool    string  `protobuf:"bytes,8,opt,name=memory_pool,json=memoryPool,proto3" json:"memory_pool,omitempty"`
+	Refused       int64   `protobuf:"varint,9,opt,name=refused,proto3" json:"refused,omitempty"`
+	Dropped       int64   `protobuf:"varint,10,opt,name=dropped,proto3" json:"dropped,omitempty"`
+	WaitedSeconds float64 `protobuf:"fixed64,11,opt,name=waited_seconds,json=waitedSeconds,proto3" json:"waited_seconds,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -576,6 +583,34 @@ func (x *HeldBack) GetReportOnly() bool {
 		return x.ReportOnly
 	}
 	return false
+}
+
+func (x *HeldBack) GetMemoryPool() string {
+	if x != nil {
+		return x.MemoryPool
+	}
+	return ""
+}
+
+func (x *HeldBack) GetRefused() int64 {
+	if x != nil {
+		return x.Refused
+	}
+	return 0
+}
+
+func (x *HeldBack) GetDropped() int64 {
+	if x != nil {
+		return x.Dropped
+	}
+	return 0
+}
+
+func (x *HeldBack) GetWaitedSeconds() float64 {
+	if x != nil {
+		return x.WaitedSeconds
+	}
+	return 0
 }
 
 // SetQuotaRequest is also a command of the log.
@@ -987,7 +1022,7 @@ const file_internal_pb_keelsonpb_usage_proto_rawDesc = "" +
 	"\x03key\x18\x03 \x01(\tR\x03key\x12\x1b\n" +
 	"\trange_end\x18\x04 \x01(\tR\brangeEnd\x12\x16\n" +
 	"\x06events\x18\x05 \x01(\x01R\x06events\x12\x10\n" +
-	"\x03lag\x18\x06 \x01(\x03R\x03lag\"\xcd\x01\n" +
+	"\x03lag\x18\x06 \x01(\x03R\x03lag\"\xc9\x02\n" +
 	"\bHeldBack\x12\x18\n" +
 	"\aaddress\x18\x01 \x01(\tR\aaddress\x12\x12\n" +
 	"\x04user\x18\x02 \x01(\tR\x04user\x12\x14\n" +
@@ -997,7 +1032,13 @@ const file_internal_pb_keelsonpb_usage_proto_rawDesc = "" +
 	"quota_user\x18\x05 \x01(\tR\tquotaUser\x12\x1a\n" +
 	"\brequests\x18\x06 \x01(\x03R\brequests\x12\x1f\n" +
 	"\vreport_only\x18\a \x01(\bR\n" +
-	"reportOnly\"\xcb\x02\n" +
+	"reportOnly\x12\x1f\n" +
+	"\vmemory_pool\x18\b \x01(\tR\n" +
+	"memoryPool\x12\x18\n" +
+	"\arefused\x18\t \x01(\x03R\arefused\x12\x18\n" +
+	"\adropped\x18\n" +
+	" \x01(\x03R\adropped\x12%\n" +
+	"\x0ewaited_seconds\x18\v \x01(\x01R\rwaitedSeconds\"\xcb\x02\n" +
 	"\x0fSetQuotaRequest\x12\x16\n" +
 	"\x06prefix\x18\x01 \x01(\fR\x06prefix\x12\x12\n" +
 	"\x04user\x18\x02 \x01(\tR\x04user\x12 \n" +

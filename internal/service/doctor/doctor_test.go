@@ -264,6 +264,15 @@ func surroundingCases(t *testing.T) []ruleCase {
 				HeldBack: []*keelsonpb.HeldBack{{Address: "10.0.0.9", User: "ci", Limit: "reads", QuotaUser: "ci", Requests: 1, ReportOnly: true}},
 			}
 		}, "rate-limited note certain ", "1 request from ci at 10.0.0.9"},
+		{"a burst of lists", func(f *Facts) {
+			f.Members[1].Top = &keelsonpb.TopResponse{HeldBack: []*keelsonpb.HeldBack{{Address: "10.0.0.9", Limit: "memory", MemoryPool: "reads", Requests: 3, WaitedSeconds: 1}}}
+		}, "memory-limited note certain m2", "held back 3 requests from 10.0.0.9"},
+		{"lists that wait long", func(f *Facts) {
+			f.Members[1].Top = &keelsonpb.TopResponse{HeldBack: []*keelsonpb.HeldBack{{Address: "10.0.0.9", Limit: "memory", MemoryPool: "reads", Requests: 3, WaitedSeconds: 10}}}
+		}, "memory-limited warning certain m2", "the memory for reads"},
+		{"refused writes of clients that are hidden", func(f *Facts) {
+			f.Members[0].measure(t, `keelson_memory_refused_total{pool="requests"} 4`)
+		}, "memory-limited warning certain m1", "large writes was used up in the last minute. Refused: 4."},
 		{"a lease storm", func(f *Facts) {
 			f.Members[0].measure(t, "etcd_debugging_lease_granted_total 1000", "keelson_leases 700")
 			f.Members[1].Top = &keelsonpb.TopResponse{Clients: []*keelsonpb.ClientLoad{

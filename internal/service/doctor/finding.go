@@ -100,6 +100,7 @@ func Diagnose(f *Facts) *Report {
 		{"disks", checkDisks},
 		{"space", checkQuota},
 		{"quotas of prefixes and users", checkPrefixQuotas},
+		{"memory", checkMemory},
 		{"continuous backup", checkBackups},
 		{"clocks", checkClocks},
 		{"versions", checkVersions},
