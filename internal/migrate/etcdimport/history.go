@@ -7,6 +7,7 @@ import (
 	"math"
 
 	"github.com/keelson-db/keelson/internal/migrate/etcddir"
+	"github.com/keelson-db/keelson/internal/migrate/extsort"
 	"github.com/keelson-db/keelson/internal/state"
 	"github.com/keelson-db/keelson/internal/state/mvcc"
 	"github.com/keelson-db/keelson/internal/storage"
@@ -19,11 +20,15 @@ const contextCheckInterval = 1 << 12
 // keyShare.
 const keyShare = 8
 
+// runBytes and runRows bound the memory of each sorter.
+const runBytes, runRows = 32 << 20, 1 << 20
+
 // loadHistory loads all versions of all keys into an empty engine and returns the state of their history.
 func loadHistory(ctx context.Context, e *storage.Engine, src source, p *Progress) (_ state.ImportedHistory, err error) {
 	// Only keys are sorted. Values are read from the database when their keys are written.
-	records, index := newSorter(e, src.Size()/keyShare), newSorter(e, src.Size()/keyShare)
-	defer func() { err = errors.Join(err, records.close(), index.close()) }()
+	o := extsort.Options{MaxBytes: runBytes, MaxRows: runRows, ExpectedBytes: src.Size() / keyShare, Scratch: e.Scratch}
+	records, index := extsort.New(o), extsort.New(o)
+	defer func() { err = errors.Join(err, records.Close(), index.Close()) }()
 	last, err := scanKeys(ctx, src, records, p)
 	if err != nil {
 		return state.ImportedHistory{}, err
@@ -41,7 +46,7 @@ func loadHistory(ctx context.Context, e *storage.Engine, src source, p *Progress
 	var link indexBuilder
 	var value []byte
 	err = readAhead(func(yield func(key, value []byte) error) error {
-		return records.each(withContextCheck(ctx, func(key, ref []byte) (err error) {
+		return records.Each(withContextCheck(ctx, func(key, ref []byte) (err error) {
 			value = value[:0]
 			if len(ref) > 0 { // a tombstone has no value
 				if value, err = src.Value(value, ref); err != nil {
@@ -55,13 +60,13 @@ func loadHistory(ctx context.Context, e *storage.Engine, src source, p *Progress
 		if err := loader.Add(key, value); err != nil {
 			return err
 		}
-		return link.add(key, value, index.add)
+		return link.add(key, value, index.Add)
 	})
 	if err == nil {
-		err = link.flush(index.add)
+		err = link.flush(index.Add)
 	}
 	if err == nil {
-		err = index.each(withContextCheck(ctx, loader.Add))
+		err = index.Each(withContextCheck(ctx, loader.Add))
 	}
 	if err == nil {
 		err = loader.Finish()
@@ -79,9 +84,9 @@ func loadHistory(ctx context.Context, e *storage.Engine, src source, p *Progress
 
 // scanKeys adds the keys of all records to the sorter, each with a reference to its value, and returns the
 // newest revision.
-func scanKeys(ctx context.Context, src source, to *sorter, p *Progress) (last mvcc.Rev, err error) {
+func scanKeys(ctx context.Context, src source, to *extsort.Sorter, p *Progress) (last mvcc.Rev, err error) {
 	var key, ref []byte
-	add := withContextCheck(ctx, to.add)
+	add := withContextCheck(ctx, to.Add)
 	err = src.Records(func(r etcddir.Record) error {
 		at, err := convertKey(r, &key)
 		if err != nil {

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/cockroachdb/pebble/v2/vfs"
+
 	"github.com/keelson-db/keelson/internal/state/mvcc"
 	"github.com/keelson-db/keelson/internal/storage"
 )
@@ -104,4 +106,14 @@ func TestEtcdRecordsConvertToSameRows(t *testing.T) {
 	if written, _, err := e.MetaInt(storage.MetaWritten); err != nil || link.written != written {
 		t.Errorf("%d bytes were written, and count as %d: %v", written, link.written, err)
 	}
+}
+
+func newEngine(t *testing.T) *storage.Engine {
+	t.Helper()
+	e, err := storage.Open(storage.Options{FS: vfs.NewMem(), Dir: "state"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = e.Close() })
+	return e
 }

@@ -12,6 +12,12 @@ const (
 // errStopped ends a walk after yield has failed.
 var errStopped = errors.New("stopped")
 
+// rowSpan is the position of a row in a batch.
+type rowSpan struct {
+	offset     int64
+	key, value uint32
+}
+
 // batch holds rows in one buffer.
 type batch struct {
 	data []byte

@@ -68,16 +68,16 @@ func (f *File) history(yield func(key, value []byte) error) (err error) {
 	if !f.sortRecords {
 		return history(f.ctx, f.state.KV, nil, yield)
 	}
-	var s sorter
-	defer func() { err = errors.Join(err, s.close()) }()
-	if err := s.scan(f.ctx, f.state.KV, f.size, f.limits, f.state.Scratch); err != nil {
+	s := f.newSorter(f.ctx)
+	defer func() { err = errors.Join(err, s.Close()) }()
+	from, err := sortByRevision(f.ctx, f.state.KV, s)
+	if err != nil {
 		if f.ctx.Err() != nil {
 			return fmt.Errorf("sort history: %w", err)
 		}
 		f.sortErr = err
 		return history(f.ctx, f.state.KV, nil, yield)
 	}
-	from := s.merge()
 	err = history(f.ctx, f.state.KV, from, yield)
 	f.sortErr = from.err
 	return err

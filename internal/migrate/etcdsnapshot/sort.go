@@ -1,14 +1,13 @@
 package etcdsnapshot
 
 import (
-	"cmp"
 	"context"
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"slices"
 	"time"
 
+	"github.com/keelson-db/keelson/internal/migrate/extsort"
 	"github.com/keelson-db/keelson/internal/state/mvcc"
 	"github.com/keelson-db/keelson/internal/storage"
 )
@@ -22,13 +21,10 @@ const (
 	// directBytes is the size in bytes from which a record is not sorted but looked up: copying it costs more
 	// than the lookup.
 	directBytes = 32 << 10
-	// runHeader is the size of the header before each record in a run, in bytes, little-endian: its revision
-	// (8), its position within the revision (4) and its length (4).
-	runHeader = 8 + 4 + 4
-	// spillBytes is the size of one write to a run, in bytes.
-	spillBytes = 256 << 10
-	// spillPause is the minimum time between two such writes, which limits them to 256 MiB per second. Faster
-	// writes would delay the syncs of the raft log.
+	// posBytes is the size of a record's sort key, big-endian: its revision (8) and its position within the revision (4).
+	posBytes = 8 + 4
+	// spillPause is the minimum time between two writes of 256 KiB to a run, which limits them to 256 MiB per second.
+	// Faster writes would delay the syncs of the raft log.
 	spillPause = time.Second / 1024
 	// maxGarbageFactor limits what a scan may yield, as a multiple of the size of the records that are needed:
 	// SSTables keep removed records until they are compacted. Beyond this limit, lookups are as fast as
@@ -39,7 +35,7 @@ const (
 )
 
 // sortLimits bound the memory for sorting.
-type sortLimits struct{ bytes, rows int64 }
+type sortLimits struct{ bytes, rows int }
 
 // recordStats counts the records that are to be sorted.
 type recordStats struct {
@@ -55,7 +51,7 @@ func (s *recordStats) add(r mvcc.Row) {
 	s.bytes += int64(r.Value.Len)
 	if shouldSort(r.Value.Len) {
 		s.small++
-		s.packed += int64(r.Value.Len) + runHeader
+		s.packed += int64(r.Value.Len) + posBytes + extsort.RowHeader
 	}
 }
 
@@ -66,29 +62,32 @@ func (s *recordStats) worthSorting() bool { return s.packed > s.bytes/2 }
 // shouldSort reports whether records of a length are sorted. The sorter and the reader of its result must agree.
 func shouldSort(n uint64) bool { return n < directBytes }
 
-// entry is a record of a run in memory.
-type entry struct {
-	pos      mvcc.Pos
-	from, to uint32
+// errTooMuchGarbage reports that a scan yielded much more than the rows in use.
+var errTooMuchGarbage = errors.New("most records that the storage holds were removed and are not yet compacted")
+
+// newSorter returns a sorter whose writes are paced, and limited by maxGarbageFactor.
+func (f *File) newSorter(ctx context.Context) *extsort.Sorter {
+	maxBytes := maxGarbageFactor * f.size.packed
+	return extsort.New(extsort.Options{
+		MaxBytes: f.limits.bytes, MaxRows: f.limits.rows, ExpectedBytes: maxBytes, Scratch: f.state.Scratch,
+		Append: func(file *storage.Scratch, block []byte) error {
+			if file.Size()+int64(len(block)) > maxBytes {
+				return fmt.Errorf("sort records: %w", errTooMuchGarbage)
+			}
+			rest := time.After(spillPause)
+			if err := file.Append(block); err != nil {
+				return err
+			}
+			<-rest
+			return context.Cause(ctx)
+		},
+	})
 }
 
-// sorter sorts the records of a read view by revision. The engine yields them in the order of their keys.
-type sorter struct {
-	arena    []byte  // records, each with its header
-	entries  []entry // records in the arena
-	file     *storage.Scratch
-	ends     []int64 // offsets of the ends of the runs in the file
-	out      []byte  // buffer for the next write
-	scratch  func(need int64) (*storage.Scratch, error)
-	maxBytes int64 // maximum size of the file
-}
-
-// scan scans the records of a read view into runs. The caller must close the sorter, also after an error.
-func (s *sorter) scan(ctx context.Context, h *mvcc.HistoryView, want recordStats, limits sortLimits, scratch func(need int64) (*storage.Scratch, error)) error {
-	s.maxBytes, s.scratch = maxGarbageFactor*want.packed, scratch
-	s.arena = make([]byte, 0, min(s.maxBytes, limits.bytes))
-	s.entries = make([]entry, 0, min(maxGarbageFactor*want.small, limits.rows))
+// sortByRevision sorts the records of a read view, which the engine yields in the order of their keys.
+func sortByRevision(ctx context.Context, h *mvcc.HistoryView, s *extsort.Sorter) (*merger, error) {
 	seen := 0
+	var key []byte
 	err := h.Records(func(at mvcc.Pos, record []byte) error {
 		if seen++; seen%contextCheckInterval == 0 && ctx.Err() != nil {
 			return context.Cause(ctx)
@@ -96,93 +95,39 @@ func (s *sorter) scan(ctx context.Context, h *mvcc.HistoryView, want recordStats
 		if !shouldSort(uint64(len(record))) {
 			return nil
 		}
-		if len(s.arena)+runHeader+len(record) > cap(s.arena) || len(s.entries) == cap(s.entries) {
-			if err := s.spill(ctx); err != nil {
-				return err
-			}
-		}
-		s.add(at, record)
-		return nil
+		key = binary.BigEndian.AppendUint32(binary.BigEndian.AppendUint64(key[:0], uint64(at.Rev)), uint32(at.Sub))
+		return s.Add(key, record)
 	})
 	if err != nil {
-		return err
+		return nil, err
 	}
-	if s.file != nil {
-		return s.spill(ctx)
-	}
-	s.sort()
-	return nil
+	rows, err := s.Sorted()
+	return &merger{rows: rows}, err
 }
 
-func (s *sorter) add(at mvcc.Pos, record []byte) {
-	from := len(s.arena)
-	s.arena = binary.LittleEndian.AppendUint64(s.arena, uint64(at.Rev))
-	s.arena = binary.LittleEndian.AppendUint32(s.arena, uint32(at.Sub))
-	s.arena = binary.LittleEndian.AppendUint32(s.arena, uint32(len(record)))
-	s.arena = append(s.arena, record...)
-	s.entries = append(s.entries, entry{at, uint32(from), uint32(len(s.arena))})
+// merger picks the records that are needed from the sorted ones.
+type merger struct {
+	rows *extsort.Rows
+	err  error // the first read error; after it appendRecord returns no more records
 }
 
-func (s *sorter) sort() {
-	slices.SortFunc(s.entries, func(a, b entry) int {
-		return cmp.Or(cmp.Compare(a.pos.Rev, b.pos.Rev), cmp.Compare(a.pos.Sub, b.pos.Sub))
-	})
-}
-
-// errTooMuchGarbage reports that a scan yielded much more than the rows in use.
-var errTooMuchGarbage = errors.New("most records that the storage holds were removed and are not yet compacted")
-
-// spill sorts the records in memory and writes them as a run.
-func (s *sorter) spill(ctx context.Context) (err error) {
-	if len(s.entries) == 0 {
-		return nil
-	}
-	if s.file == nil {
-		if s.file, err = s.scratch(s.maxBytes); err != nil {
-			return err
+// appendRecord appends the record at a position to dst; ok is false if there is none. Positions must ascend from call
+// to call.
+func (m *merger) appendRecord(dst []byte, at mvcc.Pos) (_ []byte, ok bool) {
+	for m.err == nil && m.rows.Valid() {
+		key := m.rows.Key()
+		if len(key) != posBytes {
+			m.err = extsort.ErrCorrupt
+			break
 		}
-		s.out = make([]byte, 0, spillBytes)
-	}
-	if s.file.Size()+int64(len(s.arena)) > s.maxBytes {
-		return fmt.Errorf("sort records: %w", errTooMuchGarbage)
-	}
-	s.sort()
-	for _, e := range s.entries {
-		b := s.arena[e.from:e.to]
-		if len(s.out)+len(b) > cap(s.out) {
-			if err := s.flush(ctx); err != nil {
-				return err
-			}
+		switch pos := (mvcc.Pos{Rev: mvcc.Rev(binary.BigEndian.Uint64(key)), Sub: int32(binary.BigEndian.Uint32(key[8:]))}); {
+		case at.Less(pos):
+			return dst, false
+		case pos == at:
+			dst, m.err = m.rows.AppendValue(dst)
+			return dst, m.err == nil
 		}
-		s.out = append(s.out, b...)
+		m.err = m.rows.Next()
 	}
-	if err := s.flush(ctx); err != nil {
-		return err
-	}
-	s.ends = append(s.ends, s.file.Size())
-	s.arena, s.entries = s.arena[:0], s.entries[:0]
-	return nil
-}
-
-// flush writes the buffer and waits for the rest of spillPause.
-func (s *sorter) flush(ctx context.Context) error {
-	rest := time.NewTimer(spillPause)
-	defer rest.Stop()
-	if err := s.file.Append(s.out); err != nil {
-		return err
-	}
-	s.out = s.out[:0]
-	select {
-	case <-rest.C:
-		return nil
-	case <-ctx.Done():
-		return context.Cause(ctx)
-	}
-}
-
-func (s *sorter) close() error {
-	if s.file == nil {
-		return nil
-	}
-	return s.file.Close()
+	return dst, false
 }

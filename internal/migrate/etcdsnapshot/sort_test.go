@@ -13,6 +13,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
+	"github.com/keelson-db/keelson/internal/migrate/extsort"
 	"github.com/keelson-db/keelson/internal/state/mvcc"
 	"github.com/keelson-db/keelson/internal/storage"
 )
@@ -207,7 +208,7 @@ func scratchFaults() []scratchFault {
 				return nil
 			}
 		}, bad},
-		{"reads return zeroes", func(_ *vfs.MemFS, fs *faultyFS) { fs.read = func(b []byte) error { clear(b); return nil } }, errScratchCorrupt},
+		{"reads return zeroes", func(_ *vfs.MemFS, fs *faultyFS) { fs.read = func(b []byte) error { clear(b); return nil } }, extsort.ErrCorrupt},
 		{"reads return ones", func(_ *vfs.MemFS, fs *faultyFS) {
 			fs.read = func(b []byte) error {
 				for i := range b {
@@ -215,7 +216,7 @@ func scratchFaults() []scratchFault {
 				}
 				return nil
 			}
-		}, errScratchCorrupt},
+		}, extsort.ErrCorrupt},
 		{"a bit is wrong here and there", func(_ *vfs.MemFS, fs *faultyFS) {
 			rng := rand.New(rand.NewPCG(3, 3))
 			fs.read = func(b []byte) error {

@@ -1,4 +1,4 @@
-package etcdimport
+package extsort
 
 import (
 	"bytes"
@@ -14,24 +14,23 @@ import (
 	"github.com/keelson-db/keelson/internal/storage"
 )
 
-func newEngine(t *testing.T) *storage.Engine {
+func newSorter(t *testing.T, maxBytes int) *Sorter {
 	t.Helper()
 	e, err := storage.Open(storage.Options{FS: vfs.NewMem(), Dir: "state"})
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = e.Close() })
-	return e
+	return New(Options{MaxBytes: maxBytes, MaxRows: 1000, ExpectedBytes: 1 << 20, Scratch: e.Scratch})
 }
 
 // TestSorterOrdersRows sorts rows in memory only, and in runs of various lengths, some shorter than a row and
 // some longer than a block.
 func TestSorterOrdersRows(t *testing.T) {
-	for _, limit := range []int{10, 3000, blockBytes + 5000, runBytes} {
+	for _, limit := range []int{10, 3000, blockBytes + 5000, 32 << 20} {
 		t.Run(fmt.Sprint(limit), func(t *testing.T) {
 			dice := rand.New(rand.NewPCG(uint64(limit), 1))
-			s := newSorter(newEngine(t), 1<<20)
-			s.limit = limit
+			s := newSorter(t, limit)
 			var want [][2][]byte
 			for i := range 700 {
 				size := dice.IntN(40)
@@ -41,20 +40,20 @@ func TestSorterOrdersRows(t *testing.T) {
 				key := fmt.Appendf(nil, "%x-%d", dice.Uint32(), i)
 				value := bytes.Repeat([]byte{byte(i)}, size)
 				want = append(want, [2][]byte{key, value})
-				if err := s.add(key, value); err != nil {
+				if err := s.Add(key, value); err != nil {
 					t.Fatal(err)
 				}
 			}
 			slices.SortFunc(want, func(a, b [2][]byte) int { return bytes.Compare(a[0], b[0]) })
 			i := 0
-			err := s.each(func(key, value []byte) error {
+			err := s.Each(func(key, value []byte) error {
 				if !bytes.Equal(key, want[i][0]) || !bytes.Equal(value, want[i][1]) {
 					return fmt.Errorf("row %d is %q with %d bytes, not %q with %d", i, key, len(value), want[i][0], len(want[i][1]))
 				}
 				i++
 				return nil
 			})
-			if err = errors.Join(err, s.close()); err != nil || i != len(want) {
+			if err = errors.Join(err, s.Close()); err != nil || i != len(want) {
 				t.Fatalf("%d of %d rows: %v", i, len(want), err)
 			}
 		})
@@ -63,7 +62,7 @@ func TestSorterOrdersRows(t *testing.T) {
 
 // TestRowsWithSimilarKeysComeInOrder sorts keys that begin with the same bytes, end in zeros or are the beginning of others.
 func TestRowsWithSimilarKeysComeInOrder(t *testing.T) {
-	s := newSorter(newEngine(t), 1<<20)
+	s := newSorter(t, 1<<20)
 	var want [][]byte
 	for _, shared := range []string{"", "/registry/", "/registry/pods/default/"} {
 		for size := range 2*headBytes + 2 {
@@ -74,17 +73,17 @@ func TestRowsWithSimilarKeysComeInOrder(t *testing.T) {
 	}
 	rand.Shuffle(len(want), func(i, j int) { want[i], want[j] = want[j], want[i] })
 	for _, key := range want {
-		if err := s.add(key, nil); err != nil {
+		if err := s.Add(key, nil); err != nil {
 			t.Fatal(err)
 		}
 	}
 	slices.SortFunc(want, bytes.Compare)
 	var got [][]byte
-	err := s.each(func(key, _ []byte) error {
+	err := s.Each(func(key, _ []byte) error {
 		got = append(got, bytes.Clone(key))
 		return nil
 	})
-	if err = errors.Join(err, s.close()); err != nil || !slices.EqualFunc(got, want, bytes.Equal) {
+	if err = errors.Join(err, s.Close()); err != nil || !slices.EqualFunc(got, want, bytes.Equal) {
 		t.Errorf("%v: the order is\n%q\nand should be\n%q", err, got, want)
 	}
 }
