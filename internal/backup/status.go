@@ -7,6 +7,8 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"github.com/keelson-db/keelson/internal/base/ctxtime"
 )
 
 const (
@@ -114,15 +116,8 @@ func (h *health) Status() Status {
 }
 
 func (h *health) runSampler(ctx context.Context) {
-	tick := time.NewTicker(sampleInterval)
-	defer tick.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-tick.C:
-			h.change(func(*Status) { h.sample() })
-		}
+	for range ctxtime.Ticks(ctx, sampleInterval) {
+		h.change(func(*Status) { h.sample() })
 	}
 }
 

@@ -4,8 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"time"
 
+	"github.com/keelson-db/keelson/internal/base/ctxtime"
 	"github.com/keelson-db/keelson/internal/replication"
 	"github.com/keelson-db/keelson/internal/server/bootstrap"
 	"github.com/keelson-db/keelson/internal/state"
@@ -97,10 +97,8 @@ func (d *data) fetchWithLocalMember(ctx context.Context, w fetchRequest) error {
 		if try == maxJoinFetches {
 			return fmt.Errorf("the snapshot from the cluster does not contain this member (%x): was it added to this cluster?", uint64(w.local))
 		}
-		select {
-		case <-ctx.Done():
+		if !ctxtime.Sleep(ctx, joinPause) {
 			return ctx.Err()
-		case <-time.After(joinPause):
 		}
 	}
 }

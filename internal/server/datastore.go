@@ -10,6 +10,7 @@ import (
 
 	"github.com/keelson-db/keelson/internal/api/rpc"
 	"github.com/keelson-db/keelson/internal/backup"
+	"github.com/keelson-db/keelson/internal/base/ctxtime"
 	"github.com/keelson-db/keelson/internal/datastore/sqllog"
 	"github.com/keelson-db/keelson/internal/datastore/sqlreplica"
 	"github.com/keelson-db/keelson/internal/datastore/sqltables"
@@ -71,10 +72,8 @@ func (b *base) openLog(ctx context.Context) (sqllog.Log, error) {
 			return log, err
 		}
 		b.log.Warn("the datastore cannot be opened: trying again", "error", err.Error())
-		select {
-		case <-ctx.Done():
+		if !ctxtime.Sleep(ctx, time.Second) {
 			return nil, err
-		case <-time.After(time.Second):
 		}
 	}
 }
@@ -91,7 +90,7 @@ func (ds *datastore) enter(ctx context.Context) error {
 	}
 	for err := ds.addSelf(ctx); err != nil; err = ds.addSelf(ctx) {
 		ds.log.Warn("could not enter the member list: retrying", "error", err.Error())
-		if !sleep(ctx, publishPause) {
+		if !ctxtime.Sleep(ctx, publishPause) {
 			return ctx.Err()
 		}
 	}

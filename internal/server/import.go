@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/keelson-db/keelson/internal/api/rpc"
+	"github.com/keelson-db/keelson/internal/base/ctxtime"
 	"github.com/keelson-db/keelson/internal/config"
 	"github.com/keelson-db/keelson/internal/migrate/etcdimport"
 	"github.com/keelson-db/keelson/internal/service/authn"
@@ -44,10 +45,7 @@ func (s *Server) ensureTokenKey(ctx context.Context) {
 			continue
 		}
 		s.log.Warn("could not create the key that signs tokens: retrying", "error", err.Error())
-		select {
-		case <-ctx.Done():
-		case <-time.After(publishPause):
-		}
+		ctxtime.Sleep(ctx, publishPause)
 	}
 }
 

@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/keelson-db/keelson/internal/base/ctxtime"
 	"github.com/keelson-db/keelson/internal/raft/catchup"
 	"github.com/keelson-db/keelson/internal/raft/snaptransfer"
 	"github.com/keelson-db/keelson/internal/state/membership"
@@ -22,7 +23,7 @@ const (
 
 // holdLog regularly tells the voters which log the members need that catch up from this one: see package catchup.
 func (ms *members) holdLog(ctx context.Context) error {
-	for sleep(ctx, holdInterval) {
+	for ctxtime.Sleep(ctx, holdInterval) {
 		index, ok := ms.holds.Oldest(time.Now(), ms.replica.Status().Commit, ms.catchUpPeers())
 		if sent, sending := ms.transfers.OldestIndex(); sending && (!ok || sent < index) {
 			index, ok = sent, true

@@ -8,6 +8,7 @@ import (
 	"github.com/dustin/go-humanize"
 
 	"github.com/keelson-db/keelson/internal/base/budget"
+	"github.com/keelson-db/keelson/internal/base/ctxtime"
 )
 
 // indexCheckInterval is the time between two checks whether the index fits the memory limit.
@@ -17,7 +18,7 @@ const indexCheckInterval = 10 * time.Second
 // whenever it has grown by a quarter.
 func (s *Server) watchIndexSize(ctx context.Context) error {
 	tolerated := s.budget.Limit
-	for ok := true; ok; ok = sleep(ctx, indexCheckInterval) {
+	for ok := true; ok; ok = ctxtime.Sleep(ctx, indexCheckInterval) {
 		stats := s.data.machine.KV().Stats()
 		needed := budget.LimitForIndex(stats.IndexBytes)
 		if needed <= tolerated {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/keelson-db/keelson/internal/base/ctxtime"
 	"github.com/keelson-db/keelson/internal/state/command"
 	"github.com/keelson-db/keelson/internal/storage"
 	"github.com/keelson-db/keelson/internal/storage/datadir"
@@ -82,10 +83,8 @@ func (ms *members) publishPeerURLs(ctx context.Context) error {
 			ms.log.Warn("could not update this member's peer URLs in the member list: retrying every second; "+
 				"until then it is connected only to members that it can dial itself", "peer-urls", urls, "error", lastError)
 		}
-		select {
-		case <-ctx.Done():
+		if !ctxtime.Sleep(ctx, publishPeerURLsPause) {
 			return nil
-		case <-time.After(publishPeerURLsPause):
 		}
 	}
 	if err := ms.data.savePeerURLs(urls); err != nil {

@@ -7,6 +7,7 @@ import (
 
 	"github.com/dustin/go-humanize"
 
+	"github.com/keelson-db/keelson/internal/base/ctxtime"
 	"github.com/keelson-db/keelson/internal/raft/catchup"
 	"github.com/keelson-db/keelson/internal/raft/snaptransfer"
 )
@@ -26,17 +27,11 @@ func (e Env) reportProgress(format string, args ...any) {
 func (d *data) reportTransferProgress(p *snaptransfer.Progress) (ended func(error)) {
 	e := d.env
 	d.fetching.Store(&catchup.Status{Phase: catchup.Fetching})
-	start, stop, done := time.Now(), make(chan struct{}), make(chan struct{})
+	start, done := time.Now(), make(chan struct{})
+	ctx, stop := context.WithCancel(context.Background())
 	go func() {
 		defer close(done)
-		ticker := time.NewTicker(progressInterval)
-		defer ticker.Stop()
-		for {
-			select {
-			case <-stop:
-				return
-			case <-ticker.C:
-			}
+		for range ctxtime.Ticks(ctx, progressInterval) {
 			status := p.Status.Load()
 			if status == nil {
 				continue
@@ -49,7 +44,7 @@ func (d *data) reportTransferProgress(p *snaptransfer.Progress) (ended func(erro
 		}
 	}()
 	return func(err error) {
-		close(stop)
+		stop()
 		<-done
 		d.fetching.Store(nil)
 		if n := p.Done.Load(); err == nil {

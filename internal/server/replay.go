@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/keelson-db/keelson/internal/base/ctxtime"
 	"github.com/keelson-db/keelson/internal/raft/catchup"
 )
 
@@ -23,7 +24,7 @@ func (ms *members) followReplay(ctx context.Context) error {
 	for ctx.Err() == nil {
 		goal, ok := ms.leaderCommit(ctx)
 		if !ok {
-			sleep(ctx, 5*replayPoll)
+			ctxtime.Sleep(ctx, 5*replayPoll)
 			continue
 		}
 		status := estimator.Observe(time.Now(), goal-min(goal, ms.replica.Status().Applied))
@@ -67,7 +68,7 @@ func (ms *members) appliesInTime(ctx context.Context, index uint64) bool {
 	ctx, cancel := context.WithTimeout(ctx, maxCaughtUpDelay)
 	defer cancel()
 	for ms.replica.Status().Applied < index {
-		if !sleep(ctx, replayPoll) {
+		if !ctxtime.Sleep(ctx, replayPoll) {
 			return false
 		}
 	}

@@ -13,6 +13,7 @@ import (
 
 	"github.com/keelson-db/keelson/internal/api/rpc"
 	"github.com/keelson-db/keelson/internal/base/budget"
+	"github.com/keelson-db/keelson/internal/base/ctxtime"
 	"github.com/keelson-db/keelson/internal/base/envelope"
 	"github.com/keelson-db/keelson/internal/base/logging"
 	"github.com/keelson-db/keelson/internal/base/metrics"
@@ -465,17 +466,7 @@ func (s *Server) publish(ctx context.Context) {
 			return
 		}
 		s.log.Warn("could not publish this member's attributes: retrying", "error", err.Error())
-		sleep(ctx, publishPause)
-	}
-}
-
-// sleep waits for d. It returns false if ctx is done first.
-func sleep(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-ctx.Done():
-		return false
-	case <-time.After(d):
-		return true
+		ctxtime.Sleep(ctx, publishPause)
 	}
 }
 

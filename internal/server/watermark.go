@@ -8,6 +8,7 @@ import (
 	"io/fs"
 	"time"
 
+	"github.com/keelson-db/keelson/internal/base/ctxtime"
 	"github.com/keelson-db/keelson/internal/datastore/sqlreplica"
 	"github.com/keelson-db/keelson/internal/storage"
 	"github.com/keelson-db/keelson/internal/storage/datadir"
@@ -66,7 +67,7 @@ func (ds *datastore) runWatermark(ctx context.Context) error {
 		if err != nil && !failing {
 			ds.log.Warn("after a crash, this server may not notice that the database has lost entries", "error", err.Error())
 		}
-		if failing = err != nil; !sleep(ctx, watermarkInterval) {
+		if failing = err != nil; !ctxtime.Sleep(ctx, watermarkInterval) {
 			return nil
 		}
 	}

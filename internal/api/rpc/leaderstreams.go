@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+
+	"github.com/keelson-db/keelson/internal/base/ctxtime"
 )
 
 // leaderlessTicks is after how many election timeouts without a leader the streams that require one are
@@ -42,15 +44,8 @@ func (l *leaderStreams) add(parent context.Context) (ctx context.Context, leave 
 
 // run checks once per election timeout whether there is a leader, until ctx is done.
 func (l *leaderStreams) run(ctx context.Context) error {
-	tick := time.NewTicker(l.interval)
-	defer tick.Stop()
 	missed := 0
-	for {
-		select {
-		case <-ctx.Done():
-			return ctx.Err()
-		case <-tick.C:
-		}
+	for range ctxtime.Ticks(ctx, l.interval) {
 		if l.leader() != 0 {
 			missed = 0
 			continue
@@ -59,6 +54,7 @@ func (l *leaderStreams) run(ctx context.Context) error {
 			l.cancelAll()
 		}
 	}
+	return ctx.Err()
 }
 
 func (l *leaderStreams) cancelAll() {

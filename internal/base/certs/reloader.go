@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/keelson-db/keelson/internal/base/ctxtime"
 	"github.com/keelson-db/keelson/internal/base/invariant"
 )
 
@@ -236,17 +237,12 @@ func (r *Reloader) ServerConfig() *tls.Config {
 
 // Run checks the files every reloadInterval and applies changes until the context is done.
 func (r *Reloader) Run(ctx context.Context) error {
-	tick := time.NewTicker(reloadInterval)
-	defer tick.Stop()
-	for {
+	r.warnExpiredCRLs(time.Now())
+	for range ctxtime.Ticks(ctx, reloadInterval) {
+		r.reload()
 		r.warnExpiredCRLs(time.Now())
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-tick.C:
-			r.reload()
-		}
 	}
+	return nil
 }
 
 // reload applies all changes, in the order in which Open reads the files.

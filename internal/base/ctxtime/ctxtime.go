@@ -3,6 +3,7 @@ package ctxtime
 
 import (
 	"context"
+	"iter"
 	"time"
 )
 
@@ -13,5 +14,26 @@ func Sleep(ctx context.Context, d time.Duration) bool {
 		return false
 	case <-time.After(d):
 		return true
+	}
+}
+
+// Ticks yields the time every d until ctx is done. Ticks that a slow loop misses are dropped.
+func Ticks(ctx context.Context, d time.Duration) iter.Seq[time.Time] { return ticks(ctx, d, false) }
+
+// Rounds is Ticks with a first round at once.
+func Rounds(ctx context.Context, d time.Duration) iter.Seq[time.Time] { return ticks(ctx, d, true) }
+
+func ticks(ctx context.Context, d time.Duration, atOnce bool) iter.Seq[time.Time] {
+	return func(yield func(time.Time) bool) {
+		ticker := time.NewTicker(d)
+		defer ticker.Stop()
+		for more := !atOnce || yield(time.Now()); more; {
+			select {
+			case <-ctx.Done():
+				return
+			case now := <-ticker.C:
+				more = yield(now)
+			}
+		}
 	}
 }

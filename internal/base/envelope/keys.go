@@ -11,6 +11,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/keelson-db/keelson/internal/base/ctxtime"
 )
 
 const (
@@ -144,14 +146,7 @@ func (k *Keys) Run(ctx context.Context, log *slog.Logger) error {
 	if k == nil {
 		return nil
 	}
-	tick := time.NewTicker(checkInterval)
-	defer tick.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-tick.C:
-		}
+	for range ctxtime.Ticks(ctx, checkInterval) {
 		changed, err := k.refresh(ctx)
 		if ctx.Err() != nil {
 			return nil
@@ -166,6 +161,7 @@ func (k *Keys) Run(ctx context.Context, log *slog.Logger) error {
 			log.Info("new data is encrypted with a new data key", "key", k.sources[0].String())
 		}
 	}
+	return nil
 }
 
 // refresh checks the keys as a start does, and renews the data key if it is time for that.

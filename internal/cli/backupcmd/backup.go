@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/keelson-db/keelson/internal/backup"
+	"github.com/keelson-db/keelson/internal/base/ctxtime"
 	"github.com/keelson-db/keelson/internal/base/units"
 	"github.com/keelson-db/keelson/internal/cli/cmdline"
 	"github.com/keelson-db/keelson/internal/migrate/etcdimport"
@@ -113,9 +114,7 @@ func (b *backupTarget) catalog(ctx context.Context) (*backup.Catalog, error) {
 			b.warnOfEnd(c.Until())
 			return c, nil
 		}
-		select {
-		case <-time.After(backupPollInterval):
-		case <-ctx.Done():
+		if !ctxtime.Sleep(ctx, backupPollInterval) {
 			return nil, context.Cause(ctx)
 		}
 	}

@@ -11,6 +11,7 @@ import (
 	"go.etcd.io/etcd/client/v3/snapshot"
 	"go.uber.org/zap"
 
+	"github.com/keelson-db/keelson/internal/base/ctxtime"
 	"github.com/keelson-db/keelson/internal/cli/cmdline"
 	"github.com/keelson-db/keelson/internal/pb/keelsonpb"
 )
@@ -93,10 +94,8 @@ func awaitBackup(ctx context.Context, x *cmdline.Connection, wait time.Duration)
 		if time.Since(began) > wait {
 			return fmt.Errorf("the continuous backup in %s still lacks something after %v: %s", behind.Store, wait, cmp.Or(behind.Problem, `"keelson doctor" says why`))
 		}
-		select {
-		case <-ctx.Done():
+		if !ctxtime.Sleep(ctx, backupPollInterval) {
 			return context.Cause(ctx)
-		case <-time.After(backupPollInterval):
 		}
 	}
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/keelson-db/keelson/internal/backup"
+	"github.com/keelson-db/keelson/internal/base/ctxtime"
 	"github.com/keelson-db/keelson/internal/cli/cmdline"
 	"github.com/keelson-db/keelson/internal/cli/historycmd"
 )
@@ -117,9 +118,7 @@ func (b *backupTarget) waitFor(c *cobra.Command, index uint64) error {
 			fmt.Fprintln(c.ErrOrStderr(), "The backup lacks the latest changes of this cluster, which are ignored now. The log of the servers says why.")
 			return nil
 		}
-		select {
-		case <-time.After(catchUpPause):
-		case <-c.Context().Done():
+		if !ctxtime.Sleep(c.Context(), catchUpPause) {
 			return errors.New("interrupted: nothing was changed")
 		}
 	}

@@ -21,6 +21,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/keelson-db/keelson/internal/base/ctxtime"
 	"github.com/keelson-db/keelson/internal/cli/cmdline"
 	"github.com/keelson-db/keelson/internal/cli/terminal"
 	"github.com/keelson-db/keelson/internal/pb/keelsonpb"
@@ -85,9 +86,7 @@ func top(ctx context.Context, x *cmdline.Connection, o topOptions, out io.Writer
 		defer conn.Close() //nolint:gocritic // the few connections last until the command ends
 		members[i].conn = conn
 	}
-	ticker := time.NewTicker(o.interval)
-	defer ticker.Stop()
-	for {
+	for range ctxtime.Rounds(ctx, o.interval) {
 		rows, screen := defaultTopRows, ""
 		if file, ok := out.(*os.File); ok && !o.once && term.IsTerminal(int(file.Fd())) {
 			screen = "\x1b[H\x1b[J" // the cursor to the top, and everything below it away
@@ -106,12 +105,8 @@ func top(ctx context.Context, x *cmdline.Connection, o topOptions, out io.Writer
 		if err := printTop(x.Out, t, screen, rows); err != nil || o.once {
 			return err
 		}
-		select {
-		case <-ticker.C:
-		case <-ctx.Done():
-			return nil
-		}
 	}
+	return nil
 }
 
 // topMember is a member that is asked for its load.

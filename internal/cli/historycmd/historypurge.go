@@ -9,6 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/keelson-db/keelson/internal/base/ctxtime"
 	"github.com/keelson-db/keelson/internal/cli/cmdline"
 	"github.com/keelson-db/keelson/internal/cli/terminal"
 	"github.com/keelson-db/keelson/internal/pb/keelsonpb"
@@ -125,9 +126,8 @@ func (p *purger) run(c *cobra.Command, x *cmdline.Connection, key string) error 
 // await fills a result with the progress of a purge, until it is done or the time is over. A member does not answer while it
 // elects a leader or installs a snapshot, so only the last error counts.
 func (p *purger) await(ctx context.Context, x *cmdline.Connection, purge uint64, result *purgeResult) error {
-	ticker := time.NewTicker(purgePollInterval)
-	defer ticker.Stop()
-	for end := time.Now().Add(p.wait); ; {
+	end := time.Now().Add(p.wait)
+	for range ctxtime.Rounds(ctx, purgePollInterval) {
 		status, err := callHistory(ctx, x, &keelsonpb.PurgeStatusRequest{Purge: purge}, keelsonpb.HistoryClient.PurgeStatus)
 		if err == nil {
 			result.record(status)
@@ -135,12 +135,8 @@ func (p *purger) await(ctx context.Context, x *cmdline.Connection, purge uint64,
 		if result.Done || time.Now().After(end) {
 			return err
 		}
-		select {
-		case <-ctx.Done():
-			return cmdline.ExplainedError("interrupted")
-		case <-ticker.C:
-		}
 	}
+	return cmdline.ExplainedError("interrupted")
 }
 
 func (r *purgeResult) record(status *keelsonpb.PurgeStatusResponse) {

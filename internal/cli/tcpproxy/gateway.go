@@ -12,6 +12,8 @@ import (
 	"strconv"
 	"sync"
 	"time"
+
+	"github.com/keelson-db/keelson/internal/base/ctxtime"
 )
 
 const (
@@ -73,10 +75,7 @@ func (g *Gateway) Run(ctx context.Context, l *net.TCPListener) error {
 			return fmt.Errorf("accept connections: %w", err)
 		default:
 			g.log.Warn("cannot accept a connection", "error", err.Error())
-			select {
-			case <-ctx.Done():
-			case <-time.After(acceptPause):
-			}
+			ctxtime.Sleep(ctx, acceptPause)
 		}
 	}
 }
@@ -184,10 +183,8 @@ func (g *Gateway) dial(ctx context.Context, m *member) *net.TCPConn {
 // retry dials a failed member every retryDelay until it accepts a connection.
 func (g *Gateway) retry(ctx context.Context, m *member) {
 	for {
-		select {
-		case <-ctx.Done():
+		if !ctxtime.Sleep(ctx, g.retryDelay) {
 			return
-		case <-time.After(g.retryDelay):
 		}
 		g.mu.Lock()
 		m.retrying = m.failed

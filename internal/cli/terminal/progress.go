@@ -1,12 +1,16 @@
 package terminal
 
 import (
+	"context"
 	"fmt"
 	"io"
+	"sync"
 	"time"
 
 	"github.com/cheggaaa/pb/v3"
 	"golang.org/x/term"
+
+	"github.com/keelson-db/keelson/internal/base/ctxtime"
 )
 
 const (
@@ -23,28 +27,21 @@ const progressBar pb.ProgressBarTemplate = `{{bar . "[" "=" ">" " " "]"}} {{perc
 // lines.
 func ShowProgress(w io.Writer, share func() float64) (ended func()) {
 	w = Raw(w)
-	stop, stopped := make(chan struct{}), make(chan struct{})
 	show, finish := progressLines(w)
 	if f, ok := w.(interface{ Fd() uintptr }); ok && term.IsTerminal(int(f.Fd())) {
 		bar := pb.New(100).SetTemplate(progressBar).SetWriter(w).SetRefreshRate(progressInterval).Start()
 		show, finish = func(percent int) { bar.SetCurrent(int64(percent)) }, func() { bar.Finish() }
 	}
-	go func() {
-		defer close(stopped)
-		ticker := time.NewTicker(progressInterval)
-		defer ticker.Stop()
-		for {
+	ctx, stop := context.WithCancel(context.Background())
+	var running sync.WaitGroup
+	running.Go(func() {
+		for range ctxtime.Rounds(ctx, progressInterval) {
 			show(int(100 * share()))
-			select {
-			case <-ticker.C:
-			case <-stop:
-				show(int(100 * share()))
-				finish()
-				return
-			}
 		}
-	}()
-	return func() { close(stop); <-stopped }
+		show(int(100 * share()))
+		finish()
+	})
+	return func() { stop(); running.Wait() }
 }
 
 func progressLines(w io.Writer) (show func(percent int), finish func()) {

@@ -12,6 +12,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/keelson-db/keelson/internal/base/ctxtime"
 	"github.com/keelson-db/keelson/internal/base/notify"
 	"github.com/keelson-db/keelson/internal/storage/blob"
 )
@@ -341,10 +342,7 @@ func (l *postgresLog) notifyOnce(ctx context.Context) error {
 	if _, err := l.exec(ctx, 0, notifySQL, l.channel, fmt.Sprint(l.writer)); err != nil {
 		return err
 	}
-	select {
-	case <-time.After(notifyInterval):
-	case <-ctx.Done():
-	}
+	ctxtime.Sleep(ctx, notifyInterval)
 	return nil
 }
 

@@ -10,6 +10,8 @@ import (
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
+
+	"github.com/keelson-db/keelson/internal/base/ctxtime"
 )
 
 const (
@@ -87,10 +89,7 @@ func (c *postgresConn) do(ctx context.Context, bytes int, f func(ctx context.Con
 		if pause == maxRetryPause && c.db.lasting.CompareAndSwap(false, true) {
 			c.db.report(c.db.explain(err))
 		}
-		select {
-		case <-time.After(pause/2 + rand.N(pause/2)): // several servers lose their connections at the same moment
-		case <-ctx.Done():
-		}
+		ctxtime.Sleep(ctx, pause/2+rand.N(pause/2)) // several servers lose their connections at the same moment
 	}
 }
 

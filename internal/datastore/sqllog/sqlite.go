@@ -11,6 +11,7 @@ import (
 	"github.com/ncruces/go-sqlite3"
 	"go.etcd.io/raft/v3/raftpb"
 
+	"github.com/keelson-db/keelson/internal/base/ctxtime"
 	"github.com/keelson-db/keelson/internal/base/notify"
 	"github.com/keelson-db/keelson/internal/storage/blob"
 )
@@ -374,10 +375,8 @@ func (l *sqliteLog) Truncate(ctx context.Context, first uint64) error {
 
 // Run implements Log.
 func (l *sqliteLog) Run(ctx context.Context) error {
-	ticker := time.NewTicker(sqlitePollInterval)
-	defer ticker.Stop()
 	last := int64(0)
-	for {
+	for range ctxtime.Rounds(ctx, sqlitePollInterval) {
 		version, leader := int64(0), int64(0) // the version changes with each commit of another connection
 		err := l.writer.do(ctx, func() error {
 			err := l.writer.query("PRAGMA data_version", func(s *sqlite3.Stmt) error { version = s.ColumnInt64(0); return nil })
@@ -399,10 +398,6 @@ func (l *sqliteLog) Run(ctx context.Context) error {
 				l.resigned.Wake()
 			}
 		}
-		select {
-		case <-ticker.C:
-		case <-ctx.Done():
-			return nil
-		}
 	}
+	return nil
 }

@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/ncruces/go-sqlite3"
+
+	"github.com/keelson-db/keelson/internal/base/ctxtime"
 )
 
 // busyTimeout is how long a call waits for other processes that write to the file, unless its context ends before.
@@ -59,10 +61,8 @@ func (c *sqliteConn) set(ctx context.Context, pragma string) error {
 		if !errors.Is(err, sqlite3.BUSY) {
 			return err
 		}
-		select {
-		case <-ctx.Done():
+		if !ctxtime.Sleep(ctx, busyPause) {
 			return err
-		case <-time.After(busyPause):
 		}
 	}
 }

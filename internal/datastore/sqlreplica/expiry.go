@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/keelson-db/keelson/internal/base/ctxtime"
 	"github.com/keelson-db/keelson/internal/replication"
 	"github.com/keelson-db/keelson/internal/state"
 )
@@ -17,20 +18,15 @@ func (r *Replica) timeout() time.Duration { return replication.RequestTimeout + 
 
 // runExpiry ends requests that have waited too long, and reports when the leader is not known any more.
 func (r *Replica) runExpiry(ctx context.Context) error {
-	ticker := time.NewTicker(expiryInterval)
-	defer ticker.Stop()
-	for leader := uint64(0); ; {
-		select {
-		case <-ctx.Done():
-			return nil
-		case now := <-ticker.C:
-			r.expire(now.Add(-r.timeout()))
-			before := leader
-			if leader = r.Status().Leader; leader == 0 && before != 0 {
-				r.leaderChanged.Notify()
-			}
+	leader := uint64(0)
+	for now := range ctxtime.Ticks(ctx, expiryInterval) {
+		r.expire(now.Add(-r.timeout()))
+		before := leader
+		if leader = r.Status().Leader; leader == 0 && before != 0 {
+			r.leaderChanged.Notify()
 		}
 	}
+	return nil
 }
 
 // expire ends the requests that were queued before a time. It gives up storing a batch when all of its callers have their answer.

@@ -11,6 +11,7 @@ import (
 	"go.etcd.io/raft/v3"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/keelson-db/keelson/internal/base/ctxtime"
 	"github.com/keelson-db/keelson/internal/base/metrics"
 	"github.com/keelson-db/keelson/internal/base/notify"
 	"github.com/keelson-db/keelson/internal/datastore/sqllog"
@@ -157,8 +158,5 @@ func (r *Replica) pause(ctx context.Context, err error) {
 		return
 	}
 	r.logger.Warn("the datastore refuses a statement: trying again", "datastore", r.log.String(), "error", err.Error())
-	select {
-	case <-ctx.Done():
-	case <-time.After(retryPause):
-	}
+	ctxtime.Sleep(ctx, retryPause)
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/keelson-db/keelson/internal/base/ctxtime"
 	"github.com/keelson-db/keelson/internal/state/command"
 	"github.com/keelson-db/keelson/internal/state/membership"
 )
@@ -35,9 +36,8 @@ func (r *Replica) Enter(ctx context.Context) error {
 
 // runServers publishes regularly that this server runs. On the leader it removes servers that do not do so any more.
 func (r *Replica) runServers(ctx context.Context) error {
-	ticker := time.NewTicker(publishInterval)
-	defer ticker.Stop()
-	for published := time.Now(); ; {
+	published := time.Now()
+	for range ctxtime.Rounds(ctx, publishInterval) {
 		if err := r.publish(ctx); err == nil { // an error has no consequences before silentLimit
 			if time.Since(published) > publishInterval*3/2 {
 				// The database did not respond, or this process was paused. Perhaps the other servers could not publish anything either.
@@ -46,12 +46,8 @@ func (r *Replica) runServers(ctx context.Context) error {
 			published = time.Now()
 			r.removeSilent(ctx)
 		}
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-ticker.C:
-		}
 	}
+	return nil
 }
 
 // publish publishes that this server runs, if it is in the member list.

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/keelson-db/keelson/internal/backup"
+	"github.com/keelson-db/keelson/internal/base/ctxtime"
 )
 
 const (
@@ -22,16 +23,9 @@ const (
 // runSnapshots stores snapshots of the state while this server leads, and truncates the log. It also records a failover that
 // the servers have survived, so that a later start does not take it for a loss.
 func (r *Replica) runSnapshots(ctx context.Context) error {
-	ticker := time.NewTicker(snapshotCheckInterval)
-	defer ticker.Stop()
 	var term uint64 // for which last is valid
 	var last backup.Snapshot
-	for {
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-ticker.C:
-		}
+	for range ctxtime.Ticks(ctx, snapshotCheckInterval) {
 		s := r.Status()
 		if s.Leader != s.ID {
 			continue
@@ -65,6 +59,7 @@ func (r *Replica) runSnapshots(ctx context.Context) error {
 		}
 		last = next
 	}
+	return nil
 }
 
 // newestSnapshot returns the newest snapshot, the zero value if there is none. It counts what the log has behind that, also from

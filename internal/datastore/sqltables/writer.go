@@ -7,10 +7,10 @@ import (
 	"log/slog"
 	"time"
 
+	"go.etcd.io/etcd/api/v3/mvccpb"
 	"google.golang.org/protobuf/proto"
 
-	"go.etcd.io/etcd/api/v3/mvccpb"
-
+	"github.com/keelson-db/keelson/internal/base/ctxtime"
 	"github.com/keelson-db/keelson/internal/datastore/sqllog"
 	"github.com/keelson-db/keelson/internal/state/mvcc"
 )
@@ -78,10 +78,7 @@ func (w *Writer) Run(ctx context.Context) (err error) {
 		case !w.known:
 			changed = nil // another server leads
 		}
-		select {
-		case <-ctx.Done():
-		case <-time.After(pause):
-		}
+		ctxtime.Sleep(ctx, pause)
 		if changed != nil {
 			select {
 			case <-ctx.Done():
@@ -95,10 +92,7 @@ func (w *Writer) Run(ctx context.Context) (err error) {
 // rest waits for as long as has passed since a time. In SQLite, an append that waits for another transaction looks only from time to
 // time whether that has ended, and must find such a moment.
 func rest(ctx context.Context, since time.Time) {
-	select {
-	case <-ctx.Done():
-	case <-time.After(time.Since(since)):
-	}
+	ctxtime.Sleep(ctx, time.Since(since))
 }
 
 func (w *Writer) closeTables() error {

@@ -8,6 +8,7 @@ import (
 
 	"go.etcd.io/raft/v3"
 
+	"github.com/keelson-db/keelson/internal/base/ctxtime"
 	"github.com/keelson-db/keelson/internal/raft/consensus"
 	"github.com/keelson-db/keelson/internal/replication"
 )
@@ -95,9 +96,7 @@ func (r *Replica) StepDown(ctx context.Context) error {
 		if !others {
 			return nil
 		}
-		select {
-		case <-time.After(r.opts.Heartbeat):
-		case <-ctx.Done():
+		if !ctxtime.Sleep(ctx, r.opts.Heartbeat) {
 			return ctx.Err()
 		}
 	}

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/keelson-db/keelson/internal/base/ctxtime"
 	"github.com/keelson-db/keelson/internal/base/invariant"
 	"github.com/keelson-db/keelson/internal/base/version"
 	"github.com/keelson-db/keelson/internal/state/membership"
@@ -127,10 +128,8 @@ func (p *planner) requestJoin(ctx context.Context, urls []string, replaces membe
 			}
 			p.log.Warn("a member could not add this one yet: retrying", "url", u, "error", failed.Error())
 		}
-		select {
-		case <-ctx.Done():
+		if !ctxtime.Sleep(ctx, joinPause) {
 			return Plan{}, fmt.Errorf("no member added this one within %v, the last error was: %w", joinTimeout, failed)
-		case <-time.After(joinPause):
 		}
 	}
 }

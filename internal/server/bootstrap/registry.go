@@ -15,6 +15,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/keelson-db/keelson/internal/base/certs"
+	"github.com/keelson-db/keelson/internal/base/ctxtime"
 	"github.com/keelson-db/keelson/internal/config"
 )
 
@@ -187,10 +188,8 @@ func (r *discoveryRegistry) backOff(ctx context.Context, what string, failure er
 	backoff := min(minBackoff<<min(r.failures, 16), maxBackoff)
 	r.failures++
 	r.log.Warn("could not "+what+" at the discovery cluster", "error", errorText(failure), "try-again-in", backoff.String())
-	select {
-	case <-ctx.Done():
+	if !ctxtime.Sleep(ctx, backoff) {
 		return ctx.Err()
-	case <-time.After(backoff):
-		return nil
 	}
+	return nil
 }

@@ -11,6 +11,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/keelson-db/keelson/internal/base/ctxtime"
 )
 
 const (
@@ -59,10 +61,8 @@ func (h *hostCache) waitAddresses(ctx context.Context, host string) ([]net.IPAdd
 			return found, nil
 		}
 		h.log.Warn("a name has no address yet", "host", host, "error", err.Error(), "ask-again-in", resolvePause.String())
-		select {
-		case <-ctx.Done():
+		if !ctxtime.Sleep(ctx, resolvePause) {
 			return nil, err
-		case <-time.After(resolvePause):
 		}
 	}
 }

@@ -16,6 +16,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"github.com/keelson-db/keelson/internal/base/ctxtime"
 	"github.com/keelson-db/keelson/internal/base/version"
 	"github.com/keelson-db/keelson/internal/pb/keelsonpb"
 )
@@ -56,9 +57,7 @@ func Gather(ctx context.Context, o Options) (*Facts, error) {
 			}
 		}
 	})
-	select {
-	case <-time.After(o.Interval):
-	case <-ctx.Done():
+	if !ctxtime.Sleep(ctx, o.Interval) {
 		return nil, context.Cause(ctx)
 	}
 	forEach(f.Members, func(m *Member) {

@@ -9,6 +9,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/keelson-db/keelson/internal/base/ctxtime"
 	"github.com/keelson-db/keelson/internal/pb/keelsonpb"
 	"github.com/keelson-db/keelson/internal/state/archive"
 	"github.com/keelson-db/keelson/internal/state/command"
@@ -45,10 +46,8 @@ func (s *Service) awaitLevel(ctx context.Context) {
 	defer cancel()
 	older := func(m membership.Member) bool { return m.Level > 0 && m.Level < command.Purges }
 	for s.Machine.Level() < command.Purges && !slices.ContainsFunc(s.Machine.Members().List(), older) {
-		select {
-		case <-ctx.Done():
+		if !ctxtime.Sleep(ctx, levelPoll) {
 			return
-		case <-time.After(levelPoll):
 		}
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"time"
 
+	"github.com/keelson-db/keelson/internal/base/ctxtime"
 	"github.com/keelson-db/keelson/internal/state"
 	"github.com/keelson-db/keelson/internal/state/command"
 )
@@ -67,7 +68,9 @@ func (a *Autopilot) Run(ctx context.Context) error {
 	if !a.opts.Promote && a.opts.RemoveDeadAfter <= 0 {
 		return nil
 	}
-	runEvery(ctx, autopilotInterval, a.check)
+	for range ctxtime.Ticks(ctx, autopilotInterval) {
+		a.check(ctx)
+	}
 	return nil
 }
 

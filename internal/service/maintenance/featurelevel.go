@@ -5,6 +5,7 @@ import (
 	"log/slog"
 	"time"
 
+	"github.com/keelson-db/keelson/internal/base/ctxtime"
 	"github.com/keelson-db/keelson/internal/state"
 	"github.com/keelson-db/keelson/internal/state/command"
 	"github.com/keelson-db/keelson/internal/state/membership"
@@ -32,7 +33,9 @@ func NewFeatureLevelUpgrader(o FeatureLevelUpgraderOptions) *FeatureLevelUpgrade
 
 // Run raises the level when possible, until the context is done.
 func (l *FeatureLevelUpgrader) Run(ctx context.Context) error {
-	runEvery(ctx, featureLevelInterval, l.raise)
+	for range ctxtime.Ticks(ctx, featureLevelInterval) {
+		l.raise(ctx)
+	}
 	return nil
 }
 

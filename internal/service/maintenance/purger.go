@@ -48,12 +48,12 @@ func NewPurger(o PurgerOptions) *Purger { return &Purger{o} }
 
 // Run carries out purges until the context is done. It repeats a purge that fails, or that a restart has interrupted.
 func (p *Purger) Run(ctx context.Context) error {
-	runEvery(ctx, purgeCheckInterval, func(ctx context.Context) {
+	for range ctxtime.Ticks(ctx, purgeCheckInterval) {
 		if err := p.purge(ctx); err != nil && ctx.Err() == nil {
 			p.opts.Logger.Warn("could not finish a purge of history, so this member may still hold the versions: retrying", "error", err.Error())
 			ctxtime.Sleep(ctx, maxPurgePause)
 		}
-	})
+	}
 	return nil
 }
 

@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/keelson-db/keelson/internal/base/ctxtime"
 )
 
 const (
@@ -126,10 +128,8 @@ func preallocate(ctx context.Context, o Options, name string, size int64, pause 
 		if err := s.file.SyncData(); err != nil {
 			return nil, err
 		}
-		select {
-		case <-ctx.Done():
+		if !ctxtime.Sleep(ctx, pause) {
 			return nil, ctx.Err()
-		case <-time.After(pause):
 		}
 	}
 	return s, nil

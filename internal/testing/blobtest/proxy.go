@@ -15,6 +15,8 @@ import (
 	"time"
 
 	"github.com/minio/minio-go/v7/pkg/signer"
+
+	"github.com/keelson-db/keelson/internal/base/ctxtime"
 )
 
 // The keys and the region that tests use with S3 servers.
@@ -155,9 +157,7 @@ func (p *Proxy) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 	r.Body = io.NopCloser(bytes.NewReader(body))
 	latency, habits, fault := p.admit(classify(r))
-	select {
-	case <-time.After(latency):
-	case <-r.Context().Done():
+	if !ctxtime.Sleep(r.Context(), latency) {
 		return
 	}
 	switch fault {

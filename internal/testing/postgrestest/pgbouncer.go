@@ -7,9 +7,10 @@ import (
 	"os/exec"
 	"path/filepath"
 	"testing"
-	"time"
 
 	"github.com/jackc/pgx/v5/pgconn"
+
+	"github.com/keelson-db/keelson/internal/base/ctxtime"
 )
 
 // PgBouncer starts a PgBouncer in front of the server and returns the superuser's URL for it. Settings are lines of pgbouncer.ini,
@@ -50,9 +51,7 @@ func (s *Server) PgBouncer(t testing.TB, settings ...string) string {
 			_ = conn.Close(ctx) // the pooler sees the end in any case
 			return pooler.URL()
 		}
-		select {
-		case <-time.After(retryPause):
-		case <-ctx.Done():
+		if !ctxtime.Sleep(ctx, retryPause) {
 			t.Fatalf("PgBouncer does not start: %v", err)
 		}
 	}
