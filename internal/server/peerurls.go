@@ -4,8 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
-	"io/fs"
 	"slices"
 	"strings"
 	"time"
@@ -99,13 +97,9 @@ func sameURLs(a, b []string) bool {
 
 // readLines returns the lines of a small file, or nil if the file does not exist.
 func readLines(disk vfs.FS, path string) ([]string, error) {
-	f, err := disk.Open(path)
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil, nil
-	}
-	if err != nil {
+	text, err := storage.ReadFile(disk, path)
+	if text == nil {
 		return nil, err
 	}
-	text, err := io.ReadAll(f)
-	return strings.Fields(string(text)), errors.Join(err, f.Close())
+	return strings.Fields(string(text)), err
 }

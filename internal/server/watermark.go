@@ -3,9 +3,7 @@ package server
 import (
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
-	"io/fs"
 	"time"
 
 	"github.com/keelson-db/keelson/internal/base/ctxtime"
@@ -27,14 +25,11 @@ func (d *localState) besideState(name string) string { return d.dir().File(name)
 // readWatermark returns the watermark in the data directory; the zero value if there is none.
 func (d *localState) readWatermark() (w sqlreplica.Watermark, err error) {
 	path := d.besideState(watermarkFile)
-	f, err := d.env.FS.Open(path)
-	if errors.Is(err, fs.ErrNotExist) {
-		return w, nil
-	}
-	if err != nil {
+	text, err := storage.ReadFile(d.env.FS, path)
+	if err != nil || text == nil {
 		return w, err
 	}
-	if err := errors.Join(json.NewDecoder(f).Decode(&w), f.Close()); err != nil {
+	if err := json.Unmarshal(text, &w); err != nil {
 		return w, fmt.Errorf("read %s: %w; remove this file, which the server writes again", path, err)
 	}
 	return w, nil

@@ -2,6 +2,7 @@ package storage
 
 import (
 	"errors"
+	"io"
 	"io/fs"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -50,4 +51,17 @@ func ReplaceFile(disk vfs.FS, path string, data []byte) error {
 		return err
 	}
 	return SyncDir(disk, disk.PathDir(path))
+}
+
+// ReadFile returns the content of a small file, or nil if it does not exist.
+func ReadFile(disk vfs.FS, path string) ([]byte, error) {
+	f, err := disk.Open(path)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
+	}
+	if err != nil {
+		return nil, err
+	}
+	data, err := io.ReadAll(f)
+	return data, errors.Join(err, f.Close())
 }

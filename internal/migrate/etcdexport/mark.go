@@ -3,9 +3,9 @@ package etcdexport
 import (
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -27,11 +27,11 @@ func CheckNotExported(d datadir.Dir) error {
 }
 
 func checkMark(disk vfs.FS, path string) error {
-	text, err := readMark(disk, path)
-	if err != nil || text == "" {
+	text, err := storage.ReadFile(disk, path)
+	if err != nil || len(text) == 0 {
 		return err
 	}
-	exports := strings.ReplaceAll(strings.TrimSpace(text), "\n", ", and to ")
+	exports := strings.ReplaceAll(strings.TrimSpace(string(text)), "\n", ", and to ")
 	return fmt.Errorf("this member's data was exported for etcd to %s; writes that etcd has accepted since are missing here, so this member does not start. "+
 		"To continue with etcd's data, stop the etcd and start Keelson on the etcd's data directory. "+
 		"If no client has written to etcd, continue here: run \"rm %s\" and start Keelson again", exports, path)
@@ -39,8 +39,9 @@ func checkMark(disk vfs.FS, path string) error {
 
 // mark is the mark of one data directory, and its content before this export.
 type mark struct {
-	fs           vfs.FS
-	path, before string
+	fs     vfs.FS
+	path   string
+	before []byte
 }
 
 // markAll marks data directories as exported, durably. It returns the marks also if there is an error.
@@ -54,11 +55,11 @@ func markAll(from []quorumloss.DataDir, to string) (marks []mark, err error) {
 			return marks, err
 		}
 		m := mark{fs: p.FS, path: p.File(datadir.ExportMarker)}
-		if m.before, err = readMark(m.fs, m.path); err != nil {
+		if m.before, err = storage.ReadFile(m.fs, m.path); err != nil {
 			return marks, err
 		}
 		marks = append(marks, m)
-		if err := storage.ReplaceFile(m.fs, m.path, []byte(m.before+line)); err != nil {
+		if err := storage.ReplaceFile(m.fs, m.path, slices.Concat(m.before, []byte(line))); err != nil {
 			return marks, fmt.Errorf("mark %s as exported: %w", p.Path, err)
 		}
 	}
@@ -68,8 +69,8 @@ func markAll(from []quorumloss.DataDir, to string) (marks []mark, err error) {
 // undo durably restores what the marks were before.
 func undo(marks []mark) (err error) {
 	for _, m := range marks {
-		if m.before != "" {
-			err = errors.Join(err, storage.ReplaceFile(m.fs, m.path, []byte(m.before)))
+		if len(m.before) > 0 {
+			err = errors.Join(err, storage.ReplaceFile(m.fs, m.path, m.before))
 			continue
 		}
 		if e := m.fs.Remove(m.path); !errors.Is(e, fs.ErrNotExist) {
@@ -77,17 +78,4 @@ func undo(marks []mark) (err error) {
 		}
 	}
 	return err
-}
-
-// readMark returns the content of a mark, or "" if there is none.
-func readMark(disk vfs.FS, path string) (string, error) {
-	f, err := disk.Open(path)
-	if errors.Is(err, fs.ErrNotExist) {
-		return "", nil
-	}
-	if err != nil {
-		return "", err
-	}
-	text, err := io.ReadAll(f)
-	return string(text), errors.Join(err, f.Close())
 }

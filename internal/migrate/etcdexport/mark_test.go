@@ -1,6 +1,7 @@
 package etcdexport
 
 import (
+	"bytes"
 	"strings"
 	"testing"
 
@@ -8,6 +9,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 
 	"github.com/keelson-db/keelson/internal/raft/quorumloss"
+	"github.com/keelson-db/keelson/internal/storage"
 	"github.com/keelson-db/keelson/internal/storage/datadir"
 )
 
@@ -62,7 +64,7 @@ func TestUndoRestoresMarks(t *testing.T) {
 		if _, err := markAll(dirs[:1], "/first"); err != nil {
 			t.Fatal(err)
 		}
-		before, err := readMark(disk, "/a/member/"+datadir.ExportMarker)
+		before, err := storage.ReadFile(disk, "/a/member/"+datadir.ExportMarker)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -76,7 +78,7 @@ func TestUndoRestoresMarks(t *testing.T) {
 		if err := undo(marks); err != nil {
 			t.Fatal(err)
 		}
-		if now, err := readMark(disk, "/a/member/"+datadir.ExportMarker); err != nil || now != before {
+		if now, err := storage.ReadFile(disk, "/a/member/"+datadir.ExportMarker); err != nil || !bytes.Equal(now, before) {
 			t.Errorf("after failure %d, the mark is %q and was %q: %v", n, now, before, err)
 		}
 		if names, err := disk.List("/b/member"); err != nil || len(names) != 2 { // snap and wal

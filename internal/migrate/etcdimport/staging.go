@@ -3,7 +3,6 @@ package etcdimport
 import (
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"strings"
 
@@ -177,16 +176,12 @@ func (o *Options) finishImport() error {
 // readFlatImportMarker returns the new directory name from the marker file, or "" if there is no marker file.
 func (o *Options) readFlatImportMarker() (aside string, err error) {
 	path := o.FS.PathJoin(o.DataDir, flatImportMarker)
-	f, err := o.FS.Open(path)
-	if errors.Is(err, fs.ErrNotExist) {
-		return "", nil
-	}
+	text, err := storage.ReadFile(o.FS, path)
 	if err != nil {
 		return "", fmt.Errorf("read %s: %w", path, err)
 	}
-	text, err := io.ReadAll(f)
-	if err := errors.Join(err, f.Close()); err != nil {
-		return "", fmt.Errorf("read %s: %w", path, err)
+	if text == nil {
+		return "", nil
 	}
 	head, aside, _ := strings.Cut(strings.TrimSpace(string(text)), "\n")
 	if head != flatImportMarkerHeader || aside == "" {

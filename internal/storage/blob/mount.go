@@ -11,7 +11,11 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/moby/sys/mountinfo"
+
+	"github.com/keelson-db/keelson/internal/storage"
+	"github.com/keelson-db/keelson/internal/storage/datadir"
 )
 
 var errUnmounted = errors.New("the file system of the backup is not mounted")
@@ -39,7 +43,7 @@ func (g *mountGuard) rememberIn(stateDir string) {
 
 // check returns an error if the file system that was seen is not mounted, and otherwise notes the one that has the directory now.
 func (g *mountGuard) check() error {
-	dir := resolve(g.dir)
+	dir := datadir.RealPath(g.dir)
 	_, _ = os.Stat(dir + "/.") // makes an automounter mount it
 	table, tableErr := mountinfo.GetMounts(nil)
 	g.mu.Lock()
@@ -85,21 +89,10 @@ func (g *mountGuard) load() error {
 // save replaces the record. A file system that also has the record needs none.
 func (g *mountGuard) save(table []*mountinfo.Info) error {
 	stateDir := filepath.Dir(g.record)
-	if g.seen == (mount{}) || g.seen == mountOf(resolve(stateDir), table) {
+	if g.seen == (mount{}) || g.seen == mountOf(datadir.RealPath(stateDir), table) {
 		return os.RemoveAll(g.record)
 	}
-	f, err := os.OpenFile(g.record+".tmp", os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
-	if err != nil {
-		return err
-	}
-	_, err = fmt.Fprintln(f, g.seen.fsType, g.seen.point)
-	if err := errors.Join(err, f.Sync(), f.Close()); err != nil {
-		return err
-	}
-	if err := os.Rename(f.Name(), g.record); err != nil {
-		return err
-	}
-	return syncDirectory(stateDir)
+	return storage.ReplaceFile(vfs.Default, g.record, fmt.Appendln(nil, g.seen.fsType, g.seen.point))
 }
 
 // mountOf returns the mount that has a path without symbolic links. Of several at one point, the last one covers the others.
@@ -110,18 +103,4 @@ func mountOf(path string, table []*mountinfo.Info) (found mount) {
 		}
 	}
 	return found
-}
-
-// resolve returns the absolute form of a path, without symbolic links in the part that exists.
-func resolve(path string) string {
-	if abs, err := filepath.Abs(path); err == nil {
-		path = abs
-	}
-	if resolved, err := filepath.EvalSymlinks(path); err == nil {
-		return resolved
-	}
-	if parent := filepath.Dir(path); parent != path {
-		return filepath.Join(resolve(parent), filepath.Base(path))
-	}
-	return path
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/keelson-db/keelson/internal/base/ctxtime"
+	"github.com/keelson-db/keelson/internal/storage"
 )
 
 const (
@@ -62,17 +63,6 @@ func parseNumber(name, prefix, suffix string) (uint64, bool) {
 	}
 	n, err := strconv.ParseUint(name, 16, 64)
 	return n, err == nil
-}
-
-func syncDir(fs vfs.FS, dir string) error {
-	f, err := fs.OpenDir(dir)
-	if err != nil {
-		return fmt.Errorf("open directory to sync it: %w", err)
-	}
-	if err := f.Sync(); err != nil {
-		return errors.Join(fmt.Errorf("sync directory: %w", err), f.Close())
-	}
-	return f.Close()
 }
 
 // spare is a file that can become a segment.
@@ -144,7 +134,7 @@ func (d *directory) activate(s *segment, number uint64) (_ *segment, err error) 
 		}
 	}()
 	if d.renameUnsynced {
-		if err := syncDir(d.opts.FS, d.opts.Dir); err != nil {
+		if err := storage.SyncDir(d.opts.FS, d.opts.Dir); err != nil {
 			return nil, err
 		}
 		d.renameUnsynced = false
@@ -170,7 +160,7 @@ func (d *directory) activate(s *segment, number uint64) (_ *segment, err error) 
 	if err := d.opts.FS.Rename(d.path(s.name), d.path(active.name)); err != nil {
 		return nil, fmt.Errorf("name segment: %w", err)
 	}
-	if err := syncDir(d.opts.FS, d.opts.Dir); err != nil {
+	if err := storage.SyncDir(d.opts.FS, d.opts.Dir); err != nil {
 		return nil, err
 	}
 	return active, nil

@@ -2,6 +2,8 @@ package raftlog
 
 import (
 	"sort"
+
+	"github.com/keelson-db/keelson/internal/storage"
 )
 
 // Erasure says what is missing until no file holds an entry from before BeginErasure.
@@ -43,7 +45,7 @@ func (l *Log) Erasure() (Erasure, error) {
 	if !e.Done {
 		return e, nil
 	}
-	return e, syncDir(d.opts.FS, d.opts.Dir)
+	return e, storage.SyncDir(d.opts.FS, d.opts.Dir)
 }
 
 func (l *Log) erasure() (e Erasure) {

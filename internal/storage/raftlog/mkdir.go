@@ -6,6 +6,8 @@ import (
 	"io/fs"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/keelson-db/keelson/internal/storage"
 )
 
 const (
@@ -33,7 +35,7 @@ func mkdirAllSync(disk vfs.FS, dir string) error {
 		if up == at {
 			return nil
 		}
-		if err := syncDir(disk, up); err != nil && isNew {
+		if err := storage.SyncDir(disk, up); err != nil && isNew {
 			return fmt.Errorf("sync the parent directory: %w", err)
 		}
 		at = up

@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/keelson-db/keelson/internal/base/notify"
+	"github.com/keelson-db/keelson/internal/storage"
 )
 
 // repair makes durable what recovery has read, and makes sure that records which it cut off are never read
@@ -38,7 +39,7 @@ func (r *recovery) repair() error {
 	if err := r.removeExposed(); err != nil {
 		return fmt.Errorf("remove a prepared segment without encryption: %w", err)
 	}
-	return syncDir(r.opts.FS, r.opts.Dir)
+	return storage.SyncDir(r.opts.FS, r.opts.Dir)
 }
 
 // removeExposed removes the segment that was prepared before the encryption was switched on. Otherwise it would be used next.
