@@ -46,10 +46,7 @@ func (d *data) checkNewLog() (err error) {
 	if d.log, err = raftlog.Open(d.logOptions()); err != nil {
 		return err
 	}
-	first, err := d.log.FirstIndex()
-	if err != nil {
-		return err
-	}
+	first, _ := d.log.Bounds()
 	if first != origin.Index+1 {
 		return fmt.Errorf("the raft log %s begins at entry %d and the state before it is not there: "+
 			"put the state back in its place, or restore a backup", d.logOptions().Dir, first)

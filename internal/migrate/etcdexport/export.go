@@ -134,10 +134,6 @@ func (r *Result) build(ctx context.Context, o Options, s *stagingDir, from quoru
 	if err := replica.Replay(l, m); err != nil {
 		return err
 	}
-	hard, _, err := l.InitialState()
-	if err != nil {
-		return fmt.Errorf("read the hard state: %w", err)
-	}
 	r.DroppedQuotas = m.Quotas().List()
-	return r.write(ctx, o, s, m, hard.GetTerm())
+	return r.write(ctx, o, s, m, l.HardState().GetTerm())
 }

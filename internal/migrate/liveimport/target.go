@@ -66,14 +66,8 @@ func (t *Target) apply(ops ...command.Op) error {
 	if len(ops) == 0 {
 		return nil
 	}
-	hard, _, err := t.log.InitialState()
-	if err != nil {
-		return fmt.Errorf("read the hard state: %w", err)
-	}
-	last, err := t.log.LastIndex()
-	if err != nil {
-		return fmt.Errorf("read the first and last index of the raft log: %w", err)
-	}
+	hard := t.log.HardState()
+	_, last := t.log.Bounds()
 	term, err := t.log.Term(last)
 	if err != nil {
 		return fmt.Errorf("read the last term: %w", err)

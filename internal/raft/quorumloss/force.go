@@ -67,16 +67,11 @@ func forceNewCluster(e *storage.Engine, l *raftlog.Log, m *state.Machine) ([]mem
 // recoveryBatch builds the single batch that creates the new cluster: the missing membership changes after all
 // existing entries, and a commit index that covers everything.
 func recoveryBatch(l *raftlog.Log, lm *logMembership) (raftlog.Batch, error) {
-	hard, _, err := l.InitialState()
-	if err != nil {
-		return raftlog.Batch{}, fmt.Errorf("read the hard state: %w", err)
-	}
-	last, err := l.LastIndex()
-	if err != nil {
-		return raftlog.Batch{}, fmt.Errorf("read the first and last index of the raft log: %w", err)
-	}
+	hard := l.HardState()
+	_, last := l.Bounds()
 	batch := raftlog.Batch{HardState: hard, Sync: true}
 	if lm.removal > 0 {
+		var err error
 		if batch.Entries, err = entriesWithoutRemoval(l, lm); err != nil {
 			return raftlog.Batch{}, err
 		}

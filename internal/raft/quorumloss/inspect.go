@@ -132,10 +132,7 @@ func (s *MemberStatus) readLog(e *storage.Engine, l *raftlog.Log, view *state.Vi
 		return fmt.Errorf("log and state do not belong together: the log has entries %d to %d, and the state was applied up to entry %d of term %d",
 			s.terms.first+1, s.Last.Index, view.Applied.Index, view.Applied.Term)
 	}
-	hard, _, err := l.InitialState()
-	if err != nil {
-		return fmt.Errorf("read the hard state: %w", err)
-	}
+	hard := l.HardState()
 	// Applied entries are committed, but the log may not have recorded that before a crash.
 	s.Commit = max(hard.GetCommit(), view.Applied.Index)
 	lm, err := readLogMembership(e, l, view)

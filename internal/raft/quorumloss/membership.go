@@ -104,10 +104,7 @@ func decodeMemberChange(e *raftpb.Entry) (c command.MemberChange, ok bool, err e
 
 // eachEntry calls yield for each entry of a log, beginning at index from.
 func eachEntry(l *raftlog.Log, from uint64, yield func(*raftpb.Entry) error) error {
-	last, err := l.LastIndex()
-	if err != nil {
-		return fmt.Errorf("read the first and last index of the raft log: %w", err)
-	}
+	_, last := l.Bounds()
 	for from <= last {
 		entries, err := l.Entries(from, last+1, chunkBytes)
 		if err != nil {

@@ -23,14 +23,7 @@ type termRange struct {
 
 // readTermHistory reads the terms of all entries of a log, and that of the entry before the first one.
 func readTermHistory(l *raftlog.Log) (h termHistory, err error) {
-	first, err := l.FirstIndex()
-	if err != nil {
-		return h, fmt.Errorf("read the first and last index of the raft log: %w", err)
-	}
-	last, err := l.LastIndex()
-	if err != nil {
-		return h, fmt.Errorf("read the first and last index of the raft log: %w", err)
-	}
+	first, last := l.Bounds()
 	h.first = first - 1
 	for i := h.first; i <= last; i++ {
 		term, err := l.Term(i)

@@ -1,7 +1,6 @@
 package replica
 
 import (
-	"errors"
 	"fmt"
 
 	"github.com/keelson-db/keelson/internal/replication"
@@ -13,11 +12,7 @@ import (
 // everything applied is committed, even if the log could not record that before a crash.
 func CheckLog(l *raftlog.Log, m *state.Machine) error {
 	applied := m.Applied()
-	first, err1 := l.FirstIndex()
-	last, err2 := l.LastIndex()
-	if err := errors.Join(err1, err2); err != nil {
-		return fmt.Errorf("read the first and last index of the raft log: %w", err)
-	}
+	first, last := l.Bounds()
 	if first > applied.Index+1 || last < applied.Index {
 		return fmt.Errorf("the raft log holds entries %d to %d, but the state is applied up to entry %d: they do not belong together; "+
 			"move both aside, then restore them from the same backup or, in a cluster, start this member with --auto-rejoin", first, last, applied.Index)
@@ -35,10 +30,7 @@ func Replay(l *raftlog.Log, m *state.Machine) error {
 	if err := CheckLog(l, m); err != nil {
 		return err
 	}
-	last, err := l.LastIndex()
-	if err != nil {
-		return fmt.Errorf("read the first and last index of the raft log: %w", err)
-	}
+	_, last := l.Bounds()
 	for m.Applied().Index < last {
 		entries, err := l.Entries(m.Applied().Index+1, last+1, replication.MaxApplyBytes)
 		if err != nil {

@@ -13,18 +13,23 @@ import (
 
 var _ raft.Storage = (*Log)(nil)
 
-// FirstIndex implements raft.Storage.
-func (l *Log) FirstIndex() (uint64, error) {
+// Bounds returns the indexes of the first and the last entry. In an empty log, first is last+1.
+func (l *Log) Bounds() (first, last uint64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.index.prefix.index + 1, nil
+	return l.index.prefix.index + 1, l.index.last()
+}
+
+// FirstIndex implements raft.Storage.
+func (l *Log) FirstIndex() (uint64, error) {
+	first, _ := l.Bounds()
+	return first, nil
 }
 
 // LastIndex implements raft.Storage.
 func (l *Log) LastIndex() (uint64, error) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.index.last(), nil
+	_, last := l.Bounds()
+	return last, nil
 }
 
 // Term implements raft.Storage.
@@ -222,4 +227,10 @@ func (m *entryMemory) decode(b []byte, s *segment, off int64, index uint64, p po
 		m.entry.Data = data
 	}
 	return err == nil
+}
+
+// HardState returns the hard state of InitialState.
+func (l *Log) HardState() *raftpb.HardState {
+	hard, _, _ := l.InitialState() // it never fails
+	return hard
 }
