@@ -2,30 +2,35 @@ package etcddir
 
 import "google.golang.org/protobuf/encoding/protowire"
 
-// eachField yields the fields of an encoded message whose Go type is not available: varints as value,
-// length-delimited fields as bytes.
-func eachField(b []byte, yield func(number protowire.Number, value uint64, bytes []byte)) error {
+// maxField is the highest field number that is read.
+const maxField = 17
+
+// message is an encoded message whose Go type is not available. The arrays are indexed by field number.
+type message struct {
+	has    [maxField + 1]bool
+	varint [maxField + 1]uint64
+	bytes  [maxField + 1][]byte
+	last   protowire.Number // of the field at the end
+}
+
+func parseMessage(b []byte) (m message, err error) {
 	for len(b) > 0 {
-		number, kind, n := protowire.ConsumeTag(b)
+		number, kind, n := protowire.ConsumeField(b)
 		if n < 0 {
-			return protowire.ParseError(n)
+			return m, protowire.ParseError(n)
 		}
-		b = b[n:]
-		var value uint64
-		var bytes []byte
+		_, _, tag := protowire.ConsumeTag(b)
+		value := b[tag:n]
+		if b, m.last = b[n:], number; number > maxField {
+			continue
+		}
+		m.has[number] = true
 		switch kind {
 		case protowire.VarintType:
-			value, n = protowire.ConsumeVarint(b)
+			m.varint[number], _ = protowire.ConsumeVarint(value)
 		case protowire.BytesType:
-			bytes, n = protowire.ConsumeBytes(b)
-		default:
-			n = protowire.ConsumeFieldValue(number, kind, b)
+			m.bytes[number], _ = protowire.ConsumeBytes(value)
 		}
-		if n < 0 {
-			return protowire.ParseError(n)
-		}
-		yield(number, value, bytes)
-		b = b[n:]
 	}
-	return nil
+	return m, nil
 }

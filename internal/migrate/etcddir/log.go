@@ -10,7 +10,6 @@ import (
 	"strings"
 
 	"go.etcd.io/raft/v3/raftpb"
-	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/proto"
 )
 
@@ -152,14 +151,9 @@ func (l *Log) readFile(number int, sum uint32) (uint32, error) {
 func (l *Log) addRecord(r record, file uint32) error {
 	switch r.kind {
 	case recordMetadata:
-		return eachField(r.data, func(number protowire.Number, value uint64, _ []byte) {
-			switch number {
-			case 1:
-				l.NodeID = value
-			case 2:
-				l.ClusterID = value
-			}
-		})
+		m, err := parseMessage(r.data)
+		l.NodeID, l.ClusterID = m.varint[1], m.varint[2]
+		return err
 	case recordEntry:
 		return l.addEntry(r, file)
 	case recordState:
@@ -178,18 +172,8 @@ func (l *Log) addRecord(r record, file uint32) error {
 }
 
 func (l *Log) addSnapshot(data []byte) error {
-	var s SnapshotRecord
-	var conf []byte
-	err := eachField(data, func(number protowire.Number, value uint64, bytes []byte) {
-		switch number {
-		case 1:
-			s.Index = value
-		case 2:
-			s.Term = value
-		case 3:
-			conf = bytes
-		}
-	})
+	m, err := parseMessage(data)
+	s, conf := SnapshotRecord{EntryID: EntryID{Index: m.varint[1], Term: m.varint[2]}}, m.bytes[3]
 	if err == nil && len(conf) > 0 {
 		s.Conf = new(raftpb.ConfState)
 		err = proto.Unmarshal(conf, s.Conf)
@@ -202,21 +186,8 @@ func (l *Log) addSnapshot(data []byte) error {
 }
 
 func (l *Log) addEntry(r record, file uint32) error {
-	var id EntryID
-	var kind uint64
-	var data []byte
-	err := eachField(r.data, func(number protowire.Number, value uint64, bytes []byte) {
-		switch number {
-		case 1:
-			kind = value
-		case 2:
-			id.Term = value
-		case 3:
-			id.Index = value
-		case 4:
-			data = bytes
-		}
-	})
+	m, err := parseMessage(r.data)
+	kind, id, data := m.varint[1], EntryID{Term: m.varint[2], Index: m.varint[3]}, m.bytes[4]
 	if err != nil || id.Index == 0 {
 		return fmt.Errorf("%w: an entry cannot be read", ErrDamaged)
 	}

@@ -9,7 +9,6 @@ import (
 
 	"go.etcd.io/etcd/api/v3/authpb"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
-	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/proto"
 )
 
@@ -190,14 +189,8 @@ func (l Lease) Encode() []byte { return encodeNumbers(uint64(l.ID), uint64(l.TTL
 
 // parseLease decodes a leasepb.Lease.
 func parseLease(b []byte) (l Lease, ok bool) {
-	err := eachField(b, func(number protowire.Number, value uint64, _ []byte) {
-		switch number {
-		case 1:
-			l.ID = int64(value)
-		case 2:
-			l.TTL = int64(value)
-		}
-	})
+	m, err := parseMessage(b)
+	l = Lease{ID: int64(m.varint[1]), TTL: int64(m.varint[2])}
 	return l, err == nil && l.ID != 0
 }
 

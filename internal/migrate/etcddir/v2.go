@@ -6,8 +6,6 @@ import (
 	"net/http"
 	"regexp"
 	"strconv"
-
-	"google.golang.org/protobuf/encoding/protowire"
 )
 
 // V2Request is a write in the form of etcd's v2 API. etcd 3.5 still uses it to publish the names of members.
@@ -26,46 +24,20 @@ type V2Request struct {
 // ParseV2Request decodes an entry that holds a v2 request, either directly or inside an InternalRaftRequest.
 // Only these entries have a field 2: directly it is the method, otherwise the whole request.
 func ParseV2Request(data []byte) (r V2Request, ok bool) {
-	inner, found := data, false
-	err := eachField(data, func(number protowire.Number, _ uint64, value []byte) {
-		if number != 2 || found {
-			return
-		}
-		found = true
-		if len(value) > 0 && (value[0] < 'A' || value[0] > 'Z') {
-			inner = value
-		}
-	})
-	if err != nil || !found {
+	m, err := parseMessage(data)
+	if err != nil || !m.has[2] {
 		return V2Request{}, false
 	}
-	err = eachField(inner, func(number protowire.Number, n uint64, value []byte) {
-		switch number {
-		case 2:
-			r.Method = string(value)
-		case 3:
-			r.Path = string(value)
-		case 4:
-			r.Value = string(value)
-		case 5:
-			r.dir = n != 0
-		case 6:
-			r.prevValue = string(value)
-		case 7:
-			r.prevIndex = n
-		case 8:
-			r.mustExist, r.mustNotExist = n != 0, n == 0
-		case 9:
-			r.expiration = int64(n)
-		case 12:
-			r.recursive = n != 0
-		case 15:
-			r.time = int64(n)
-		case 17:
-			r.refresh = n != 0
-		}
-	})
-	return r, err == nil
+	if inner := m.bytes[2]; len(inner) > 0 && (inner[0] < 'A' || inner[0] > 'Z') {
+		m, err = parseMessage(inner)
+	}
+	return V2Request{
+		Method: string(m.bytes[2]), Path: string(m.bytes[3]), Value: string(m.bytes[4]),
+		dir: m.varint[5] != 0, recursive: m.varint[12] != 0, refresh: m.varint[17] != 0,
+		mustExist: m.varint[8] != 0, mustNotExist: m.has[8] && m.varint[8] == 0,
+		prevValue: string(m.bytes[6]), prevIndex: m.varint[7],
+		expiration: int64(m.varint[9]), time: int64(m.varint[15]),
+	}, err == nil
 }
 
 var attributesPath = regexp.MustCompile(`^/0/members/([0-9a-f]{1,16})/attributes$`)

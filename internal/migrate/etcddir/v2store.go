@@ -14,7 +14,6 @@ import (
 	"time"
 
 	"go.etcd.io/raft/v3/raftpb"
-	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/proto"
 )
 
@@ -83,18 +82,10 @@ func (d *Dir) readV2Store() ([]string, error) {
 
 // load adds the keys in a snapshot file, which is a snappb.Snapshot: field 1 is the checksum of field 2.
 func (s v2Store) load(content []byte) error {
-	var sum uint64
-	var data []byte
-	err := eachField(content, func(number protowire.Number, value uint64, bytes []byte) {
-		switch number {
-		case 1:
-			sum = value
-		case 2:
-			data = bytes
-		}
-	})
+	m, err := parseMessage(content)
+	sum, data := m.varint[1], m.bytes[2]
 	snapshot := new(raftpb.Snapshot)
-	if err != nil || uint64(crc32.Checksum(data, crc32.MakeTable(crc32.Castagnoli))) != sum || proto.Unmarshal(data, snapshot) != nil {
+	if err != nil || uint64(crc32.Checksum(data, castagnoli)) != sum || proto.Unmarshal(data, snapshot) != nil {
 		return ErrDamaged
 	}
 	if len(snapshot.GetData()) == 0 {

@@ -6,9 +6,6 @@ import (
 	"unsafe"
 )
 
-// RefLen is the length of a reference to a record's value, in bytes.
-const RefLen = 8 + 4
-
 // AppendRef appends to dst a reference from which Value returns the value again until the directory is
 // closed. It lets callers sort records without holding their values in memory: the database stays in the page
 // cache, as it did for etcd.

@@ -9,8 +9,6 @@ import (
 	"io"
 	"os"
 	"slices"
-
-	"google.golang.org/protobuf/encoding/protowire"
 )
 
 // Types of records in the write-ahead log.
@@ -100,20 +98,11 @@ func (r *frameReader) next() (record, error) {
 }
 
 // check decodes a record and verifies its checksum.
-func (r *frameReader) check(frame, message []byte) (found record, err error) {
-	var sum uint32
-	var behind bool // the data is the last field, as etcd writes it
-	err = eachField(message, func(number protowire.Number, value uint64, data []byte) {
-		behind = number == 3
-		switch number {
-		case 1:
-			found.kind = value
-		case 2:
-			sum = uint32(value)
-		case 3:
-			found.data = data
-		}
-	})
+func (r *frameReader) check(frame, encoded []byte) (found record, err error) {
+	m, err := parseMessage(encoded)
+	found = record{kind: m.varint[1], data: m.bytes[3]}
+	sum := uint32(m.varint[2])
+	behind := m.last == 3 // the data is the last field, as etcd writes it
 	if err != nil || (len(found.data) > 0 && !behind) {
 		return found, r.torn(frame, "a record cannot be read")
 	}

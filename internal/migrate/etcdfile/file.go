@@ -1,6 +1,7 @@
 package etcdfile
 
 import (
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
@@ -98,9 +99,7 @@ func (l *Layout) fillRoot(roots []uint64) {
 	l.root.reset()
 	for i, b := range l.buckets {
 		value := make([]byte, 16)
-		for k := range 8 {
-			value[k] = byte(roots[i] >> (8 * k))
-		}
+		binary.LittleEndian.PutUint64(value, roots[i])
 		l.root.add(row{key: []byte(b.Name), value: value, keyLen: len(b.Name), valueLen: len(value), bucket: true})
 	}
 }
