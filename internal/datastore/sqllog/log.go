@@ -10,6 +10,7 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
+	"github.com/keelson-db/keelson/internal/base/notify"
 	"github.com/keelson-db/keelson/internal/storage/blob"
 )
 
@@ -156,3 +157,30 @@ func Open(ctx context.Context, text string, o Options) (Log, error) {
 	}
 	return nil, errors.New("the datastore is not a URL such as postgres://USER@HOST/DATABASE or sqlite:FILE")
 }
+
+// logState is the part of a Log that does not depend on the database.
+type logState struct {
+	url              string // without secrets
+	id, writerID     uint64
+	known            known
+	wakeup, resigned notify.Wakeup
+}
+
+func newLogState(url string) logState {
+	return logState{url: url, writerID: newID(), wakeup: notify.NewWakeup(), resigned: notify.NewWakeup()}
+}
+
+// ID implements Log.
+func (l *logState) ID() uint64 { return l.id }
+
+// Writer implements Log.
+func (l *logState) Writer() uint64 { return l.writerID }
+
+// String implements Log.
+func (l *logState) String() string { return l.url }
+
+// Wakeup implements Log.
+func (l *logState) Wakeup() <-chan struct{} { return l.wakeup }
+
+// Resigned implements Log.
+func (l *logState) Resigned() <-chan struct{} { return l.resigned }

@@ -7,6 +7,9 @@ import (
 	"io"
 	"time"
 
+	"github.com/jackc/pgx/v5/pgconn"
+	"github.com/ncruces/go-sqlite3"
+
 	"github.com/keelson-db/keelson/internal/storage/blob"
 )
 
@@ -25,18 +28,14 @@ var errAbandoned = errors.New("the object was not complete within a day, and was
 
 // objectTables are the tables object and object_chunk. All methods may be repeated after an error.
 type objectTables interface {
+	// exec runs a statement that sends about so many bytes, and returns how many rows it has changed.
+	exec(ctx context.Context, bytes int, sql string, args ...any) (changed int64, err error)
 	// createObject inserts an object without a name, which readers do not see.
 	createObject(ctx context.Context, id int64) error
 	writeChunk(ctx context.Context, id int64, number int, data []byte) error
-	// nameObject completes an object. It returns blob.ErrExists if another object has the name.
-	nameObject(ctx context.Context, id int64, name string, size int64) error
 	findObject(ctx context.Context, name string) (id, size int64, err error)
 	readChunk(ctx context.Context, id int64, number int) ([]byte, error)
 	listObjects(ctx context.Context, prefix, after string) ([]blob.Object, error)
-	// discardObject marks an object that has no name as removed.
-	discardObject(ctx context.Context, id int64) error
-	// unnameObject hides an object. It is no error if there is none with the name.
-	unnameObject(ctx context.Context, name string) error
 	// purgeObjects removes some chunks of objects that were unnamed, or that have been without a name for longer than age, and the
 	// objects when they have no chunks left. Nothing can complete such an object any more. It returns false if nothing is left.
 	purgeObjects(ctx context.Context, age time.Duration) (more bool, err error)
@@ -46,6 +45,7 @@ type objectTables interface {
 type objects struct {
 	tables objectTables
 	url    string
+	staged *[]stagedObject // if it is not nil, new objects are added to it and get no name yet
 }
 
 // String implements blob.Store.
@@ -76,7 +76,7 @@ func (o objects) Create(ctx context.Context, name string, write func(io.Writer) 
 		err = w.flush()
 	}
 	if err == nil {
-		err = o.tables.nameObject(ctx, w.id, name, w.size)
+		err = o.complete(ctx, stagedObject{id: w.id, size: w.size, name: name})
 	}
 	if err != nil {
 		o.discard(ctx, w.id)
@@ -85,12 +85,36 @@ func (o objects) Create(ctx context.Context, name string, write func(io.Writer) 
 	return nil
 }
 
+// nameSQL completes an object. Like all statements in this file, it is valid in both databases.
+const nameSQL = "UPDATE object SET name = $1, size = $2 WHERE id = $3 AND created > 0"
+
+// complete gives an object its name. It returns blob.ErrExists if another object has the name.
+func (o objects) complete(ctx context.Context, s stagedObject) error {
+	if o.staged != nil {
+		*o.staged = append(*o.staged, s)
+		return nil
+	}
+	err := checkKept(o.tables.exec(ctx, 0, nameSQL, s.name, s.size, s.id))
+	if answer, ok := errors.AsType[*pgconn.PgError](err); ok && answer.Code == uniqueViolation || errors.Is(err, sqlite3.CONSTRAINT_UNIQUE) {
+		return blob.ErrExists
+	}
+	return err
+}
+
+// checkKept returns errAbandoned if a statement has not found the row of its object.
+func checkKept(changed int64, err error) error {
+	if err == nil && changed == 0 {
+		return errAbandoned
+	}
+	return err
+}
+
 // discard lets the next purge remove an object that was not completed. Otherwise each attempt to store a snapshot in a full database
 // would take more space. If the database does not answer, the object is removed as that of a crash.
 func (o objects) discard(ctx context.Context, id int64) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), discardTimeout)
 	defer cancel()
-	_ = o.tables.discardObject(ctx, id) // the first error is reported
+	_, _ = o.tables.exec(ctx, 0, "UPDATE object SET created = 0 WHERE id = $1 AND name IS NULL", id) // the first error is reported
 }
 
 // objectWriter stores what is written to it as the chunks of an object.
@@ -188,7 +212,7 @@ func (o objects) List(ctx context.Context, prefix, after string) ([]blob.Object,
 
 // Remove implements blob.Store.
 func (o objects) Remove(ctx context.Context, name string) error {
-	err := o.tables.unnameObject(ctx, name)
+	_, err := o.tables.exec(ctx, 0, "UPDATE object SET name = NULL, created = 0 WHERE name = $1", name)
 	if err == nil {
 		err = o.purge(ctx)
 	}

@@ -36,16 +36,12 @@ const now = `(extract(epoch FROM clock_timestamp()) * 1000)::bigint`
 
 // postgresLog implements Log in PostgreSQL. Each statement is a transaction of its own.
 type postgresLog struct {
-	url        string // without a password
-	id, writer uint64
-	schema     string
-	channel    string // of notifications
-	db         *postgresDatabase
-	known      known
-	clock      clock
-	wakeup     notify.Wakeup
-	resigned   notify.Wakeup
-	changed    notify.Wakeup // the other servers do not know of the last change yet
+	logState
+	schema  string
+	channel string // of notifications
+	db      *postgresDatabase
+	clock   clock
+	changed notify.Wakeup // the other servers do not know of the last change yet
 
 	// Appends take the lock of the row head, which lasts until the commit. Another connection answers questions meanwhile. That for
 	// the background has snapshots, truncation and notifications.
@@ -57,7 +53,7 @@ func openPostgres(ctx context.Context, text string, logger *slog.Logger) (Log, e
 	if err != nil {
 		return nil, err
 	}
-	l := &postgresLog{url: withoutPassword(text), writer: newID(), schema: schema, wakeup: notify.NewWakeup(), resigned: notify.NewWakeup(), changed: notify.NewWakeup()}
+	l := &postgresLog{logState: newLogState(withoutPassword(text)), schema: schema, changed: notify.NewWakeup()}
 	l.db = &postgresDatabase{url: text, config: config, schema: schema, warnings: postgresWarnings{logger: logger}, timeout: statementTimeout, report: func(err error) {
 		if err != nil {
 			logger.Warn("the database does not answer: requests wait until it does", "database", l.url, "error", err)
@@ -105,26 +101,11 @@ func (l *postgresLog) open(ctx context.Context, logger *slog.Logger) error {
 	return l.appends.do(ctx, 0, func(ctx context.Context, conn *pgx.Conn) error { return warnOfSettings(ctx, conn, logger) })
 }
 
-// ID implements Log.
-func (l *postgresLog) ID() uint64 { return l.id }
-
-// Writer implements Log.
-func (l *postgresLog) Writer() uint64 { return l.writer }
-
-// String implements Log.
-func (l *postgresLog) String() string { return l.url }
-
 // Objects implements Log.
 func (l *postgresLog) Objects() blob.Store { return objects{tables: l, url: l.url} }
 
 // Now implements Log.
 func (l *postgresLog) Now() time.Time { return l.clock.now() }
-
-// Wakeup implements Log.
-func (l *postgresLog) Wakeup() <-chan struct{} { return l.wakeup }
-
-// Resigned implements Log.
-func (l *postgresLog) Resigned() <-chan struct{} { return l.resigned }
 
 // Close implements Log.
 func (l *postgresLog) Close() error {
@@ -173,10 +154,10 @@ func (l *postgresLog) Append(ctx context.Context, b Batch) (Position, error) {
 		b.Data = []byte{} // nil would be NULL
 	}
 	base := l.known.attempt(b.Sequence)
-	p := Position{Writer: l.writer, Sequence: b.Sequence}
+	p := Position{Writer: l.writerID, Sequence: b.Sequence}
 	err := l.appends.do(ctx, len(b.Data), func(ctx context.Context, conn *pgx.Conn) error {
 		var index, term int64
-		args := []any{int64(l.id), base, int64(b.Term), int32(b.Type), int64(l.writer), int64(b.Sequence), b.Data}
+		args := []any{int64(l.id), base, int64(b.Term), int32(b.Type), int64(l.writerID), int64(b.Sequence), b.Data}
 		err := conn.QueryRow(ctx, appendSQL, args...).Scan(&index, &term)
 		duplicate := (*pgconn.PgError)(nil)
 		if errors.Is(err, pgx.ErrNoRows) || errors.As(err, &duplicate) && duplicate.Code == uniqueViolation {
@@ -201,7 +182,7 @@ func (l *postgresLog) find(ctx context.Context, conn *pgx.Conn, b Batch, base in
 	const query = `SELECT id, first, ` + lastSQL + `, head.term, coalesce(idx, 0), coalesce(log.term, 0), ` + confirmed + `
 FROM head LEFT JOIN log ON writer = $1 AND sequence = $2`
 	var h head
-	err = conn.QueryRow(ctx, query, int64(l.writer), int64(b.Sequence)).Scan(&h.id, &h.first, &h.last, &h.term, &index, &term, nil)
+	err = conn.QueryRow(ctx, query, int64(l.writerID), int64(b.Sequence)).Scan(&h.id, &h.first, &h.last, &h.term, &index, &term, nil)
 	if err != nil || index != 0 {
 		return index, term, err
 	}
@@ -298,15 +279,10 @@ func (l *postgresLog) Bytes(ctx context.Context, after uint64) (n int64, err err
 func (l *postgresLog) Truncate(ctx context.Context, first uint64) error {
 	removed := int64(1)
 	for removed > 0 {
-		err := l.background.do(ctx, 0, func(ctx context.Context, conn *pgx.Conn) error {
-			_, err := conn.Exec(ctx, "UPDATE head SET first = least("+lastSQL+", $1) WHERE first < least("+lastSQL+", $1)", int64(first))
-			if err != nil {
-				return err
-			}
-			tag, err := conn.Exec(ctx, "DELETE FROM log WHERE idx < (SELECT least(first, (SELECT min(idx) FROM log) + $1) FROM head)", purgeRows)
-			removed = tag.RowsAffected()
-			return err
-		})
+		_, err := l.exec(ctx, 0, "UPDATE head SET first = least("+lastSQL+", $1) WHERE first < least("+lastSQL+", $1)", int64(first))
+		if err == nil {
+			removed, err = l.exec(ctx, 0, "DELETE FROM log WHERE idx < (SELECT least(first, (SELECT min(idx) FROM log) + $1) FROM head)", purgeRows)
+		}
 		if err != nil {
 			return fmt.Errorf("truncate the log in %s: %w", l.url, err)
 		}
@@ -339,7 +315,7 @@ func (l *postgresLog) notifyOnce(ctx context.Context) error {
 	case <-ctx.Done():
 		return nil
 	}
-	if _, err := l.exec(ctx, 0, notifySQL, l.channel, fmt.Sprint(l.writer)); err != nil {
+	if _, err := l.exec(ctx, 0, notifySQL, l.channel, fmt.Sprint(l.writerID)); err != nil {
 		return err
 	}
 	ctxtime.Sleep(ctx, notifyInterval)
@@ -355,7 +331,7 @@ func (l *postgresLog) listenOnce(ctx context.Context) error {
 		}
 		l.wakeup.Wake()
 		l.resigned.Wake()
-		own := fmt.Sprint(l.writer)
+		own := fmt.Sprint(l.writerID)
 		for {
 			wait, cancel := context.WithTimeout(ctx, pollInterval)
 			n, err := conn.WaitForNotification(wait)

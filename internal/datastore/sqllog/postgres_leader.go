@@ -53,7 +53,7 @@ func (l *postgresLog) campaign(ctx context.Context, server uint64, timeout time.
 			return r, err
 		}
 		err = l.appends.do(ctx, 0, func(ctx context.Context, conn *pgx.Conn) error {
-			return locked(ctx, conn, takeOverSQL, []any{int64(server), int64(l.writer), timeout.Milliseconds()}, &r.Term)
+			return locked(ctx, conn, takeOverSQL, []any{int64(server), int64(l.writerID), timeout.Milliseconds()}, &r.Term)
 		})
 		if err == nil {
 			l.changed.Wake()
@@ -73,7 +73,7 @@ func (l *postgresLog) leadership(ctx context.Context, server uint64) (r Leadersh
 	err = l.questions.do(ctx, 0, func(ctx context.Context, conn *pgx.Conn) error {
 		var term, at int64
 		asked := time.Now()
-		err := conn.QueryRow(ctx, renewSQL, int64(server), int64(l.writer), int64(l.id), base).Scan(&term, &at)
+		err := conn.QueryRow(ctx, renewSQL, int64(server), int64(l.writerID), int64(l.id), base).Scan(&term, &at)
 		if err == nil {
 			l.clock.adjust(at, asked)
 			r = Leadership{Leader: server, Term: uint64(term), Leads: true}
@@ -97,7 +97,7 @@ func (l *postgresLog) leadership(ctx context.Context, server uint64) (r Leadersh
 
 // Resign implements Log.
 func (l *postgresLog) Resign(ctx context.Context) error {
-	_, err := l.exec(ctx, 0, "UPDATE leader SET server = 0, writer = 0 WHERE writer = $1", int64(l.writer))
+	_, err := l.exec(ctx, 0, "UPDATE leader SET server = 0, writer = 0 WHERE writer = $1", int64(l.writerID))
 	if err == nil {
 		_, err = l.exec(ctx, 0, notifySQL, l.channel, resignedPayload) // Run may have ended already, as this server stops
 	}

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5"
-	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/keelson-db/keelson/internal/storage/blob"
 )
@@ -30,25 +29,9 @@ func (l *postgresLog) createObject(ctx context.Context, id int64) error {
 // writeChunk implements objectTables.
 func (l *postgresLog) writeChunk(ctx context.Context, id int64, number int, data []byte) error {
 	// A statement that removes the object waits for this lock.
-	stored, err := l.exec(ctx, len(data), `INSERT INTO object_chunk (object, number, data)
+	return checkKept(l.exec(ctx, len(data), `INSERT INTO object_chunk (object, number, data)
 		SELECT id, $2::bigint, $3::bytea FROM object WHERE id = $1 AND created > 0 FOR SHARE
-		ON CONFLICT (object, number) DO UPDATE SET data = excluded.data`, id, number, data)
-	if err == nil && stored == 0 {
-		return errAbandoned
-	}
-	return err
-}
-
-// nameObject implements objectTables.
-func (l *postgresLog) nameObject(ctx context.Context, id int64, name string, size int64) error {
-	changed, err := l.exec(ctx, 0, "UPDATE object SET name = $1, size = $2 WHERE id = $3 AND created > 0", name, size, id)
-	if duplicate := (*pgconn.PgError)(nil); errors.As(err, &duplicate) && duplicate.Code == uniqueViolation {
-		return blob.ErrExists
-	}
-	if err == nil && changed == 0 {
-		return errAbandoned
-	}
-	return err
+		ON CONFLICT (object, number) DO UPDATE SET data = excluded.data`, id, number, data))
 }
 
 // findObject implements objectTables.
@@ -83,18 +66,6 @@ func (l *postgresLog) listObjects(ctx context.Context, prefix, after string) (li
 		return err
 	})
 	return list, err
-}
-
-// discardObject implements objectTables.
-func (l *postgresLog) discardObject(ctx context.Context, id int64) error {
-	_, err := l.exec(ctx, 0, "UPDATE object SET created = 0 WHERE id = $1 AND name IS NULL", id)
-	return err
-}
-
-// unnameObject implements objectTables.
-func (l *postgresLog) unnameObject(ctx context.Context, name string) error {
-	_, err := l.exec(ctx, 0, "UPDATE object SET name = NULL, created = 0 WHERE name = $1", name)
-	return err
 }
 
 // purgeObjects implements objectTables.

@@ -61,11 +61,8 @@ func (l *postgresLog) commitTimeline(ctx context.Context, tx pgx.Tx, next, last 
 	batch.Queue("UPDATE leader SET server = 0, writer = 0")
 	batch.Queue("UPDATE object SET name = NULL, created = 0 WHERE name IS NOT NULL")
 	for _, s := range staged {
-		batch.Queue("UPDATE object SET name = $1, size = $2 WHERE id = $3 AND created > 0", s.name, s.size, s.id).Exec(func(tag pgconn.CommandTag) error {
-			if tag.RowsAffected() == 0 {
-				return errAbandoned
-			}
-			return nil
+		batch.Queue(nameSQL, s.name, s.size, s.id).Exec(func(tag pgconn.CommandTag) error {
+			return checkKept(tag.RowsAffected(), nil)
 		})
 	}
 	return tx.SendBatch(ctx, &batch).Close()

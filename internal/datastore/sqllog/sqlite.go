@@ -12,7 +12,6 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 
 	"github.com/keelson-db/keelson/internal/base/ctxtime"
-	"github.com/keelson-db/keelson/internal/base/notify"
 	"github.com/keelson-db/keelson/internal/storage/blob"
 )
 
@@ -59,17 +58,14 @@ CREATE TABLE object_chunk (
 
 // sqliteLog implements Log in a file. All processes that use the file run on one machine, whose clock is the database's.
 type sqliteLog struct {
+	logState
 	file           string
 	fileSystem     string // as for openSQLiteConn
-	id, writerID   uint64
 	reader, writer *sqliteConn
-	known          known
-	wakeup         notify.Wakeup
-	resigned       notify.Wakeup
 }
 
 func openSQLite(ctx context.Context, file, fileSystem string) (Log, error) {
-	l := &sqliteLog{file: file, fileSystem: fileSystem, writerID: newID(), wakeup: notify.NewWakeup(), resigned: notify.NewWakeup()}
+	l := &sqliteLog{logState: newLogState(sqliteScheme + file), file: file, fileSystem: fileSystem}
 	if err := l.open(ctx); err != nil {
 		return nil, fmt.Errorf("open the datastore %s: %w", file, errors.Join(err, l.Close()))
 	}
@@ -99,19 +95,17 @@ func (l *sqliteLog) open(ctx context.Context) (err error) {
 
 // createTables creates the tables if the file has none.
 func (l *sqliteLog) createTables() error {
-	exist, version := false, int64(0)
-	err := l.writer.query("SELECT 1 FROM sqlite_schema WHERE name = 'head'", func(*sqlite3.Stmt) error { exist = true; return nil })
-	if err != nil {
+	var exist, version int64
+	if err := l.writer.query("SELECT 1 FROM sqlite_schema WHERE name = 'head'", into(&exist)); err != nil {
 		return err
 	}
-	if !exist {
+	if exist == 0 {
 		if err := l.writer.conn.Exec(sqliteTables); err != nil {
 			return fmt.Errorf("create the tables: %w", err)
 		}
 		return l.writer.query("INSERT INTO head VALUES (?, ?, 1, 0)", nil, tablesVersion, int64(newID()))
 	}
-	err = l.writer.query("SELECT version FROM head", func(s *sqlite3.Stmt) error { version = s.ColumnInt64(0); return nil })
-	if err != nil {
+	if err := l.writer.query("SELECT version FROM head", into(&version)); err != nil {
 		return err
 	}
 	return checkVersion(version)
@@ -119,36 +113,18 @@ func (l *sqliteLog) createTables() error {
 
 // head reads the row of the table head.
 func (c *sqliteConn) head() (h head, err error) {
-	err = c.query("SELECT id, first, (SELECT coalesce(max(idx), 0) FROM log), term FROM head", func(s *sqlite3.Stmt) error {
-		h = head{id: s.ColumnInt64(0), first: s.ColumnInt64(1), last: s.ColumnInt64(2), term: s.ColumnInt64(3)}
-		return nil
-	})
+	err = c.query("SELECT id, first, (SELECT coalesce(max(idx), 0) FROM log), term FROM head", into(&h.id, &h.first, &h.last, &h.term))
 	if err == nil && h.id == 0 {
 		err = errors.New("the table head is empty: keep a copy of the file, and restore it from a backup")
 	}
 	return h, err
 }
 
-// ID implements Log.
-func (l *sqliteLog) ID() uint64 { return l.id }
-
-// Writer implements Log.
-func (l *sqliteLog) Writer() uint64 { return l.writerID }
-
-// String implements Log.
-func (l *sqliteLog) String() string { return sqliteScheme + l.file }
-
 // Objects implements Log.
 func (l *sqliteLog) Objects() blob.Store { return objects{tables: l, url: l.String()} }
 
 // Now implements Log. The file is used by one machine only.
 func (l *sqliteLog) Now() time.Time { return time.Now().Round(0) }
-
-// Wakeup implements Log.
-func (l *sqliteLog) Wakeup() <-chan struct{} { return l.wakeup }
-
-// Resigned implements Log.
-func (l *sqliteLog) Resigned() <-chan struct{} { return l.resigned }
 
 // Close implements Log.
 func (l *sqliteLog) Close() error {
@@ -287,10 +263,7 @@ func (l *sqliteLog) Last(ctx context.Context) (Position, error) {
 // Bytes implements Log.
 func (l *sqliteLog) Bytes(ctx context.Context, after uint64) (n int64, err error) {
 	err = l.reader.do(ctx, func() error {
-		return l.reader.query("SELECT coalesce(sum(length(data)), 0) FROM log WHERE idx > ?", func(s *sqlite3.Stmt) error {
-			n = s.ColumnInt64(0)
-			return nil
-		}, int64(after))
+		return l.reader.query("SELECT coalesce(sum(length(data)), 0) FROM log WHERE idx > ?", into(&n), int64(after))
 	})
 	if err != nil {
 		return 0, fmt.Errorf("read the size of the log in %s: %w", l.file, err)
@@ -310,16 +283,12 @@ func (l *sqliteLog) Campaign(ctx context.Context, server uint64, timeout time.Du
 		if err := h.reaches(l.id, base); err != nil {
 			return err
 		}
-		var writer, renewed int64
-		err = l.writer.query("SELECT server, writer, renewed FROM leader", func(s *sqlite3.Stmt) error {
-			r.Leader, writer, renewed = uint64(s.ColumnInt64(0)), s.ColumnInt64(1), s.ColumnInt64(2)
-			return nil
-		})
-		if err != nil {
+		var leader, writer, renewed int64
+		if err := l.writer.query("SELECT server, writer, renewed FROM leader", into(&leader, &writer, &renewed)); err != nil {
 			return err
 		}
 		now := time.Now().UnixMilli()
-		r.Term = uint64(h.term)
+		r.Leader, r.Term = uint64(leader), uint64(h.term)
 		r.Age = time.Duration(now-renewed) * time.Millisecond
 		if writer != int64(l.writerID) {
 			// A time in the future was written before the clock was set back.
@@ -342,10 +311,7 @@ func (l *sqliteLog) Campaign(ctx context.Context, server uint64, timeout time.Du
 
 // Resign implements Log.
 func (l *sqliteLog) Resign(ctx context.Context) error {
-	err := l.writer.write(ctx, func() error {
-		return l.writer.query("UPDATE leader SET server = 0, writer = 0 WHERE writer = ?", nil, int64(l.writerID))
-	})
-	if err != nil {
+	if _, err := l.exec(ctx, 0, "UPDATE leader SET server = 0, writer = 0 WHERE writer = ?", int64(l.writerID)); err != nil {
 		return fmt.Errorf("resign in %s: %w", l.file, err)
 	}
 	return nil
@@ -379,11 +345,11 @@ func (l *sqliteLog) Run(ctx context.Context) error {
 	for range ctxtime.Rounds(ctx, sqlitePollInterval) {
 		version, leader := int64(0), int64(0) // the version changes with each commit of another connection
 		err := l.writer.do(ctx, func() error {
-			err := l.writer.query("PRAGMA data_version", func(s *sqlite3.Stmt) error { version = s.ColumnInt64(0); return nil })
+			err := l.writer.query("PRAGMA data_version", into(&version))
 			if err != nil || version == last {
 				return err
 			}
-			return l.writer.query("SELECT server FROM leader", func(s *sqlite3.Stmt) error { leader = s.ColumnInt64(0); return nil })
+			return l.writer.query("SELECT server FROM leader", into(&leader))
 		})
 		if ctx.Err() != nil {
 			return nil

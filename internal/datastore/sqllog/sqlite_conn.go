@@ -153,3 +153,13 @@ func (c *sqliteConn) close() error {
 	}
 	return errors.Join(err, c.conn.Close())
 }
+
+// into returns a function for query that stores the first columns of a row.
+func into(columns ...*int64) func(*sqlite3.Stmt) error {
+	return func(s *sqlite3.Stmt) error {
+		for i, to := range columns {
+			*to = s.ColumnInt64(i)
+		}
+		return nil
+	}
+}

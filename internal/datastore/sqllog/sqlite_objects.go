@@ -2,7 +2,6 @@ package sqllog
 
 import (
 	"context"
-	"errors"
 	"time"
 
 	"github.com/ncruces/go-sqlite3"
@@ -10,46 +9,32 @@ import (
 	"github.com/keelson-db/keelson/internal/storage/blob"
 )
 
+// exec implements objectTables.
+func (l *sqliteLog) exec(ctx context.Context, _ int, sql string, args ...any) (changed int64, err error) {
+	err = l.writer.write(ctx, func() error {
+		err := l.writer.query(sql, nil, args...)
+		changed = l.writer.conn.Changes()
+		return err
+	})
+	return changed, err
+}
+
 // createObject implements objectTables.
 func (l *sqliteLog) createObject(ctx context.Context, id int64) error {
-	return l.writer.write(ctx, func() error {
-		return l.writer.query("INSERT INTO object (id, size, created) VALUES (?, 0, ?)", nil, id, time.Now().UnixMilli())
-	})
+	_, err := l.exec(ctx, 0, "INSERT INTO object (id, size, created) VALUES (?, 0, ?)", id, time.Now().UnixMilli())
+	return err
 }
 
 // writeChunk implements objectTables.
 func (l *sqliteLog) writeChunk(ctx context.Context, id int64, number int, data []byte) error {
-	return l.writer.write(ctx, func() error {
-		err := l.writer.query("INSERT INTO object_chunk (object, number, data) SELECT id, ?2, ?3 FROM object WHERE id = ?1 AND created > 0",
-			nil, id, int64(number), data)
-		if err == nil && l.writer.conn.Changes() == 0 {
-			return errAbandoned
-		}
-		return err
-	})
-}
-
-// nameObject implements objectTables.
-func (l *sqliteLog) nameObject(ctx context.Context, id int64, name string, size int64) error {
-	return l.writer.write(ctx, func() error {
-		err := l.writer.query("UPDATE object SET name = ?, size = ? WHERE id = ? AND created > 0", nil, name, size, id)
-		if errors.Is(err, sqlite3.CONSTRAINT_UNIQUE) {
-			return blob.ErrExists
-		}
-		if err == nil && l.writer.conn.Changes() == 0 {
-			return errAbandoned
-		}
-		return err
-	})
+	return checkKept(l.exec(ctx, len(data), "INSERT INTO object_chunk (object, number, data) SELECT id, ?2, ?3 FROM object WHERE id = ?1 AND created > 0",
+		id, int64(number), data))
 }
 
 // findObject implements objectTables.
 func (l *sqliteLog) findObject(ctx context.Context, name string) (id, size int64, err error) {
 	err = l.reader.do(ctx, func() error {
-		return l.reader.query("SELECT id, size FROM object WHERE name = ?", func(s *sqlite3.Stmt) error {
-			id, size = s.ColumnInt64(0), s.ColumnInt64(1)
-			return nil
-		}, name)
+		return l.reader.query("SELECT id, size FROM object WHERE name = ?", into(&id, &size), name)
 	})
 	if err == nil && id == 0 {
 		err = blob.ErrNotFound
@@ -78,20 +63,6 @@ func (l *sqliteLog) listObjects(ctx context.Context, prefix, after string) (list
 			}, prefix, after)
 	})
 	return list, err
-}
-
-// discardObject implements objectTables.
-func (l *sqliteLog) discardObject(ctx context.Context, id int64) error {
-	return l.writer.write(ctx, func() error {
-		return l.writer.query("UPDATE object SET created = 0 WHERE id = ? AND name IS NULL", nil, id)
-	})
-}
-
-// unnameObject implements objectTables.
-func (l *sqliteLog) unnameObject(ctx context.Context, name string) error {
-	return l.writer.write(ctx, func() error {
-		return l.writer.query("UPDATE object SET name = NULL, created = 0 WHERE name = ?", nil, name)
-	})
 }
 
 // purgeObjects implements objectTables.

@@ -83,10 +83,7 @@ func (l *sqliteLog) OpenTables(ctx context.Context) (Tables, error) {
 func (t *sqliteTableWriter) Status(ctx context.Context) (s TablesStatus, err error) {
 	err = t.conn.do(ctx, func() error {
 		return t.conn.query("SELECT batch, CASE WHEN log_id = id THEN coalesce(revision, 0) ELSE 0 END, compacted FROM kv_status, head",
-			func(row *sqlite3.Stmt) error {
-				s = TablesStatus{Batch: row.ColumnInt64(0), Revision: row.ColumnInt64(1), Compacted: row.ColumnInt64(2)}
-				return nil
-			})
+			into(&s.Batch, &s.Revision, &s.Compacted))
 	})
 	if err != nil {
 		return s, fmt.Errorf("read the table kv_status in %s: %w", t.log.file, err)

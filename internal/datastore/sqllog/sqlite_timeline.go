@@ -44,10 +44,8 @@ func (l *sqliteLog) BeginTimeline(ctx context.Context, next, last uint64, fill f
 				l.writer.query("UPDATE object SET name = NULL, created = 0 WHERE name IS NOT NULL", nil))
 			for i := 0; i < len(staged) && err == nil; i++ {
 				s := staged[i]
-				err = l.writer.query("UPDATE object SET name = ?, size = ? WHERE id = ? AND created > 0", nil, s.name, s.size, s.id)
-				if err == nil && l.writer.conn.Changes() == 0 {
-					err = errAbandoned
-				}
+				err = l.writer.query(nameSQL, nil, s.name, s.size, s.id)
+				err = checkKept(l.writer.conn.Changes(), err)
 			}
 			return err
 		})

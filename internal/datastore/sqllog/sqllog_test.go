@@ -513,7 +513,8 @@ func testContexts(t *testing.T, db testDatabase) {
 func testAbandonedObjects(t *testing.T, db testDatabase) {
 	const removed, abandoned, inProgress = 1, 2, 3
 	l := open(t, db)
-	tables := l.Objects().(objects).tables
+	store := l.Objects().(objects)
+	tables := store.tables
 	for id := range int64(inProgress) {
 		if err := tables.createObject(t.Context(), id+1); err != nil {
 			t.Fatal(err)
@@ -522,7 +523,7 @@ func testAbandonedObjects(t *testing.T, db testDatabase) {
 			t.Fatal(err)
 		}
 	}
-	if err := tables.nameObject(t.Context(), removed, "removed", 4); err != nil {
+	if err := store.complete(t.Context(), stagedObject{id: removed, size: 4, name: "removed"}); err != nil {
 		t.Fatal(err)
 	}
 	db.exec(t, fmt.Sprintf("UPDATE object SET created = 1 WHERE id = %d", abandoned))
@@ -536,11 +537,11 @@ func testAbandonedObjects(t *testing.T, db testDatabase) {
 		if err := tables.writeChunk(t.Context(), id, 1, []byte("late")); !errors.Is(err, errAbandoned) {
 			t.Errorf("continue object %d: %v", id, err)
 		}
-		if err := tables.nameObject(t.Context(), id, "late", 4); !errors.Is(err, errAbandoned) {
+		if err := store.complete(t.Context(), stagedObject{id: id, size: 4, name: "late"}); !errors.Is(err, errAbandoned) {
 			t.Errorf("complete object %d: %v", id, err)
 		}
 	}
-	if err := tables.nameObject(t.Context(), inProgress, "new", 4); err != nil {
+	if err := store.complete(t.Context(), stagedObject{id: inProgress, size: 4, name: "new"}); err != nil {
 		t.Error(err)
 	}
 	if list, err := l.Objects().List(t.Context(), "", ""); err != nil || !slices.Equal(list, []blob.Object{{Name: "new", Size: 4}}) {

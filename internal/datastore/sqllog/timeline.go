@@ -73,32 +73,21 @@ func (h head) checkEnd(id, last uint64) error {
 	return nil
 }
 
-// stagedObject is a complete object that has not got its name yet.
+// stagedObject is a complete object that has not got its name yet. One transaction can make several of them visible.
 type stagedObject struct {
 	id, size int64
 	name     string
 }
 
-// stagedTables stores objects without naming them, so that one transaction can make all of them visible.
-type stagedTables struct {
-	objectTables
-	staged []stagedObject
-}
-
-func (s *stagedTables) nameObject(_ context.Context, id int64, name string, size int64) error {
-	s.staged = append(s.staged, stagedObject{id: id, size: size, name: name})
-	return nil
-}
-
 // replace stages the objects that fill creates and passes them to commit. It discards them if they have not got their names.
 func (o objects) replace(ctx context.Context, fill func(blob.Store) error, commit func([]stagedObject) error) error {
-	tables := &stagedTables{objectTables: o.tables}
-	err := fill(objects{tables: tables, url: o.url})
+	var staged []stagedObject
+	err := fill(objects{tables: o.tables, url: o.url, staged: &staged})
 	if err == nil {
-		err = commit(tables.staged)
+		err = commit(staged)
 	}
 	if err != nil {
-		for _, s := range tables.staged {
+		for _, s := range staged {
 			o.discard(ctx, s.id)
 		}
 		return fmt.Errorf("begin a timeline in %s: %w", o.url, err)
