@@ -2,6 +2,7 @@ package backup
 
 import (
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/keelson-db/keelson/internal/state"
@@ -91,12 +92,7 @@ func (c *Catalog) gaps() (closed []*Gap, last *Gap) {
 
 // hasLog reports whether an object of the log ends between two positions, or at one of them.
 func (c *Catalog) hasLog(from, to state.Position) bool {
-	for _, s := range c.segments {
-		if later(s.last, from) == s.last && later(to, s.last) == to {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(c.segments, func(s segment) bool { return later(s.last, from) == s.last && later(to, s.last) == to })
 }
 
 // follow returns the objects of the log that lead from the state at a position, whose last write was at a time, to a target. If the

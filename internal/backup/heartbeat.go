@@ -3,7 +3,6 @@ package backup
 import (
 	"context"
 	"fmt"
-	"strings"
 	"time"
 
 	"github.com/keelson-db/keelson/internal/base/ctxtime"
@@ -31,12 +30,8 @@ func (h heartbeat) name() string {
 
 // parseHeartbeat parses the result of heartbeat.name. It returns false for any other name.
 func parseHeartbeat(name string) (h heartbeat, ok bool) {
-	var err error
-	if h.time, err = time.Parse(timeFormat, name[strings.LastIndexByte(name, '-')+1:]); err != nil {
-		return h, false
-	}
-	_, err = fmt.Sscanf(name, "until/%x-%x-", &h.pos.Index, &h.pos.Term)
-	return h, err == nil && h.name() == name
+	ok = parseName(name, "until/%x-%x-", &h.time, &h.pos.Index, &h.pos.Term)
+	return h, ok && h.name() == name
 }
 
 // idleUntil returns the last moment at which the entry at a position, which was written at a time, is known to have been the newest.

@@ -207,38 +207,31 @@ func (p proof) name() string {
 	return fmt.Sprintf("proof/%016x-%s", int64(p.revision), p.time.UTC().Format(timeFormat))
 }
 
+// parseName parses a name that consists of numbers in a format, and then a time.
+func parseName(name, format string, at *time.Time, numbers ...any) bool {
+	_, err := fmt.Sscanf(name, format, numbers...)
+	if err == nil {
+		*at, err = time.Parse(timeFormat, name[strings.LastIndexByte(name, '-')+1:])
+	}
+	return err == nil
+}
+
 // parseProof parses the result of proof.name. It returns false for any other name.
 func parseProof(name string) (p proof, ok bool) {
-	stamp := name[strings.LastIndexByte(name, '-')+1:]
-	at, err := time.Parse(timeFormat, stamp)
-	if err != nil {
-		return p, false
-	}
-	p.time = at
-	_, err = fmt.Sscanf(name, "proof/%x-", (*int64)(&p.revision))
-	return p, err == nil && p.name() == name
+	ok = parseName(name, "proof/%x-", &p.time, (*int64)(&p.revision))
+	return p, ok && p.name() == name
 }
 
 // parseBase parses the result of base.name. It returns false for any other name.
 func parseBase(name string, size int64) (b base, ok bool) {
-	stamp := name[strings.LastIndexByte(name, '-')+1:]
-	at, err := time.Parse(timeFormat, stamp)
-	if err != nil {
-		return b, false
-	}
-	b.time, b.size = at, size
-	_, err = fmt.Sscanf(name, "base/%x-%x-%x-", &b.pos.Index, &b.pos.Term, (*int64)(&b.revision))
-	return b, err == nil && b.name() == name
+	b.size = size
+	ok = parseName(name, "base/%x-%x-%x-", &b.time, &b.pos.Index, &b.pos.Term, (*int64)(&b.revision))
+	return b, ok && b.name() == name
 }
 
 // parseSegment parses the result of segment.name. It returns false for any other name.
 func parseSegment(name string, size int64) (s segment, ok bool) {
-	stamp := name[strings.LastIndexByte(name, '-')+1:]
-	at, err := time.Parse(timeFormat, stamp)
-	if err != nil {
-		return s, false
-	}
-	s.time, s.size = at, size
-	_, err = fmt.Sscanf(name, "log/%x-%x-%x-%x-", &s.first, &s.last.Index, &s.prevTerm, &s.last.Term)
-	return s, err == nil && s.name() == name
+	s.size = size
+	ok = parseName(name, "log/%x-%x-%x-%x-", &s.time, &s.first, &s.last.Index, &s.prevTerm, &s.last.Term)
+	return s, ok && s.name() == name
 }

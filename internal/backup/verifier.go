@@ -40,15 +40,8 @@ var errInterrupted = errors.New("the check was interrupted")
 
 // IsBroken reports whether an error says that a backup cannot be restored as it should be, and not only that the store has failed.
 func IsBroken(err error) bool {
-	if _, ok := errors.AsType[*Gap](err); ok {
-		return true
-	}
-	for _, reason := range []error{errUnequal, errDamaged, envelope.ErrDamaged, ErrNoBackup} {
-		if errors.Is(err, reason) {
-			return true
-		}
-	}
-	return false
+	_, gap := errors.AsType[*Gap](err)
+	return gap || errors.Is(err, errUnequal) || errors.Is(err, errDamaged) || errors.Is(err, envelope.ErrDamaged) || errors.Is(err, ErrNoBackup)
 }
 
 // VerifierOptions are the settings of a Verifier.

@@ -3,7 +3,6 @@ package envelope
 import (
 	"context"
 	"encoding/binary"
-	"errors"
 	"fmt"
 	"io"
 )
@@ -31,20 +30,8 @@ func (k *Keys) Holds(ctx context.Context, wrapped []byte) (first bool, err error
 	if k == nil {
 		return false, k.missing(wrapped)
 	}
-	var failed error
-	for i, s := range k.sources {
-		_, err := s.unwrap(ctx, wrapped)
-		if err == nil {
-			return i == 0 && wrapsNow(s, wrapped), nil
-		}
-		if !errors.Is(err, errOtherKey) {
-			failed = errors.Join(failed, err)
-		}
-	}
-	if failed != nil {
-		return false, failed
-	}
-	return false, k.missing(wrapped)
+	_, source, err := k.ask(ctx, wrapped)
+	return err == nil && source == 0 && wrapsNow(k.sources[0], wrapped), err
 }
 
 // wrapsNow reports whether a source, which has unwrapped a data key, would wrap a new one with the same key.

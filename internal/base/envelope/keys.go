@@ -1,6 +1,7 @@
 package envelope
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -197,21 +198,25 @@ func (k *Keys) Unwrap(ctx context.Context, wrapped []byte) ([]byte, error) {
 	if key := k.remembered(wrapped); key != nil {
 		return key, nil
 	}
-	var failed error
-	for _, s := range k.sources {
+	key, _, err := k.ask(ctx, wrapped)
+	if err == nil {
+		k.remember(wrapped, key)
+	}
+	return key, err
+}
+
+// ask returns a data key from the first source that unwraps it, and the index of that source.
+func (k *Keys) ask(ctx context.Context, wrapped []byte) (key []byte, source int, failed error) {
+	for i, s := range k.sources {
 		key, err := s.unwrap(ctx, wrapped)
 		if err == nil {
-			k.remember(wrapped, key)
-			return key, nil
+			return key, i, nil
 		}
 		if !errors.Is(err, errOtherKey) {
 			failed = errors.Join(failed, err)
 		}
 	}
-	if failed != nil {
-		return nil, failed
-	}
-	return nil, k.missing(wrapped)
+	return nil, 0, cmp.Or(failed, k.missing(wrapped))
 }
 
 // String returns the sources of the keys, as Parse reads them.
