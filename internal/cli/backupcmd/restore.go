@@ -199,64 +199,38 @@ func (r *Restorer) Run(c *cobra.Command, out *cmdline.Printer) error {
 	case err != nil:
 		return err
 	}
-	result := &restoreResult{RestoreResult: done, plan: plan, dir: r.target(), start: r.startCommand(), before: r.backup.changeEntry()}
-	if r.datastore.log != nil {
-		result.dir, result.datastore = "", r.target()
-	}
+	return r.print(out, plan, done)
+}
+
+// restored is the result of a restore, in JSON. It has either a datastore or the facts about a member.
+type restored struct {
+	Datastore string  `json:"datastore,omitempty"`
+	Dir       string  `json:"data_dir,omitempty"`
+	Cluster   string  `json:"cluster_id,omitempty"`
+	Member    string  `json:"member_id,omitempty"`
+	Members   int     `json:"members,omitempty"`
+	Revision  int64   `json:"revision"`
+	Bytes     *int64  `json:"bytes,omitempty"`
+	Seconds   float64 `json:"seconds"`
+	Until     string  `json:"last_write,omitempty"` // if a continuous backup was restored
+
+	Before *historycmd.ChangeEntry `json:"before,omitempty"`
+}
+
+func (r *Restorer) print(out *cmdline.Printer, plan bootstrap.Plan, done etcdimport.RestoreResult) error {
+	var until time.Time
 	if r.backup != nil {
-		result.until = r.backup.reached.Time
+		until = r.backup.reached.Time
 	}
-	return printRestored(out, result)
-}
-
-// restoreResult is the result of a restore.
-type restoreResult struct {
-	etcdimport.RestoreResult
-	plan       bootstrap.Plan
-	dir, start string    // start is the command that starts a server on dir
-	datastore  string    // instead of dir
-	until      time.Time // of the last write, if a continuous backup was restored
-	before     *historycmd.ChangeEntry
-}
-
-func printRestored(p *cmdline.Printer, r *restoreResult) error {
-	if p.IsJSON() {
-		return printRestoredJSON(p, r)
+	facts := restored{Revision: done.Revision, Seconds: done.Took.Seconds(), Until: cmdline.FormatTime(until), Before: r.backup.changeEntry()}
+	text, took := fmt.Sprintf("Restored revision %d%s into %s", done.Revision, cmdline.WrittenAt(until), r.target()), done.Took.Round(time.Millisecond)
+	if r.datastore.log != nil {
+		facts.Datastore = r.target()
+		return out.Result(fmt.Sprintf("%s, in %s.\nStart servers above it with: %s", text, took, r.startCommand()), facts)
 	}
-	var b strings.Builder
-	if r.datastore != "" {
-		fmt.Fprintf(&b, "Restored revision %d%s into %s, in %s.\nStart servers above it with: %s\n",
-			r.Revision, cmdline.WrittenAt(r.until), r.datastore, r.Took.Round(time.Millisecond), r.start)
-		return p.Text(b.String())
-	}
-	fmt.Fprintf(&b, "Restored revision %d%s into %s, as member %x of cluster %x, in %s.\nStart a server on it with: %s\n",
-		r.Revision, cmdline.WrittenAt(r.until), r.dir, uint64(r.plan.Local), r.plan.Cluster, r.Took.Round(time.Millisecond), r.start)
-	return p.Text(b.String())
-}
-
-func printRestoredJSON(p *cmdline.Printer, r *restoreResult) error {
-	if r.datastore != "" {
-		return p.JSON(struct {
-			Datastore string  `json:"datastore"`
-			Revision  int64   `json:"revision"`
-			Seconds   float64 `json:"seconds"`
-			Until     string  `json:"last_write,omitempty"`
-
-			Before *historycmd.ChangeEntry `json:"before,omitempty"`
-		}{r.datastore, r.Revision, r.Took.Seconds(), cmdline.FormatTime(r.until), r.before})
-	}
-	return p.JSON(struct {
-		Dir      string  `json:"data_dir"`
-		Cluster  string  `json:"cluster_id"`
-		Member   string  `json:"member_id"`
-		Members  int     `json:"members"`
-		Revision int64   `json:"revision"`
-		Bytes    int64   `json:"bytes"`
-		Seconds  float64 `json:"seconds"`
-		Until    string  `json:"last_write,omitempty"`
-
-		Before *historycmd.ChangeEntry `json:"before,omitempty"`
-	}{r.dir, cmdline.Hex(r.plan.Cluster), cmdline.Hex(uint64(r.plan.Local)), len(r.plan.Members), r.Revision, r.Bytes, r.Took.Seconds(), cmdline.FormatTime(r.until), r.before})
+	facts.Dir, facts.Bytes = r.target(), &done.Bytes
+	facts.Cluster, facts.Member, facts.Members = cmdline.Hex(plan.Cluster), cmdline.Hex(uint64(plan.Local)), len(plan.Members)
+	return out.Result(fmt.Sprintf("%s, as member %s of cluster %s, in %s.\nStart a server on it with: %s", text, facts.Member, facts.Cluster, took, r.startCommand()), facts)
 }
 
 // target returns the name of what is restored: the data directory or the datastore.

@@ -187,16 +187,8 @@ func (b *backupTarget) explore(c *cobra.Command, out *cmdline.Printer) error {
 }
 
 func printReached(p *cmdline.Printer, t *backupTarget, c *backup.Catalog) error {
-	if p.IsJSON() {
-		return printReachedJSON(p, t, c)
-	}
-	var b strings.Builder
-	fmt.Fprintf(&b, "This restore reaches revision %d%s and reads %s. Nothing was changed.\n", t.reached.Revision, cmdline.WrittenAt(t.reached.Time), cmdline.HumanBytes(t.reached.Bytes))
-	return p.Text(b.String())
-}
-
-func printReachedJSON(p *cmdline.Printer, t *backupTarget, c *backup.Catalog) error {
-	return p.JSON(struct {
+	text := fmt.Sprintf("This restore reaches revision %d%s and reads %s. Nothing was changed.", t.reached.Revision, cmdline.WrittenAt(t.reached.Time), cmdline.HumanBytes(t.reached.Bytes))
+	return p.Result(text, struct {
 		Revision int64                   `json:"revision"`
 		Until    string                  `json:"last_write,omitempty"`
 		Bytes    int64                   `json:"bytes"`

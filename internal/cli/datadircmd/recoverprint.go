@@ -29,14 +29,6 @@ type recoveryResult struct {
 	backup  string // empty without a backup
 }
 
-func memberLabels(list []membership.Member) string {
-	var all []string
-	for _, m := range list {
-		all = append(all, m.Label())
-	}
-	return strings.Join(all, ", ")
-}
-
 func statusKind(f *quorumloss.MemberStatus) string {
 	switch {
 	case f.Removed:
@@ -109,7 +101,7 @@ func consequences(s *recoverySurvey) []string {
 	case v.Safe:
 		add("no acknowledged write is lost: each of them is in the logs of at least %d of %d voters (unknown logs: %d)", v.Quorum, v.Voters, len(v.Unknown))
 	case !v.Covered:
-		add("acknowledged writes may be lost: the logs of %s are unknown, and without %s these members may have acknowledged writes after entry %d", memberLabels(v.Unknown), f.Label(), f.Last.Index)
+		add("acknowledged writes may be lost: the logs of %s are unknown, and without %s these members may have acknowledged writes after entry %d", membership.Labels(v.Unknown), f.Label(), f.Last.Index)
 	default:
 		add("acknowledged writes may be lost: another log is more up to date")
 	}
@@ -143,7 +135,7 @@ func printRecovered(p *cmdline.Printer, r *recoveryResult) error {
 	}
 	b.WriteString("Next steps:\n")
 	if len(r.removed) > 0 {
-		fmt.Fprintf(&b, "  - move the old data directories of %s aside, and never start a server on them again\n", memberLabels(r.removed))
+		fmt.Fprintf(&b, "  - move the old data directories of %s aside, and never start a server on them again\n", membership.Labels(r.removed))
 	}
 	fmt.Fprintf(&b, "  - start %s with its usual flags: keelson --name %s --data-dir %s", self.Label(), self.Label(), r.place.Path)
 	if r.place.WALDir != "" {

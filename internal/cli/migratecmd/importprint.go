@@ -3,13 +3,13 @@ package migratecmd
 import (
 	"fmt"
 	"io"
-	"strings"
 	"text/tabwriter"
 	"time"
 
 	"github.com/keelson-db/keelson/internal/cli/cmdline"
 	"github.com/keelson-db/keelson/internal/migrate/etcddir"
 	"github.com/keelson-db/keelson/internal/migrate/etcdimport"
+	"github.com/keelson-db/keelson/internal/state/membership"
 )
 
 // reportImportCheck prints what an import would read. Data that it would leave out is an error, unless partial is set.
@@ -27,14 +27,10 @@ func reportImportCheck(w io.Writer, out *cmdline.Printer, s *etcdimport.Summary,
 
 // printImportSummary prints as text what an import would read.
 func printImportSummary(w io.Writer, s *etcdimport.Summary) error {
-	var names []string
-	for _, m := range s.Members {
-		names = append(names, m.Label())
-	}
 	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
 	fmt.Fprintf(t, "etcd\t%s, %.1f MiB\n", s.StorageVersion, float64(s.Bytes)/(1<<20))
 	fmt.Fprintf(t, "cluster\t%x\n", s.Cluster)
-	fmt.Fprintf(t, "member\t%x of %s\n", s.Member, strings.Join(names, ", "))
+	fmt.Fprintf(t, "member\t%x of %s\n", s.Member, membership.Labels(s.Members))
 	fmt.Fprintf(t, "keys\t%d versions, up to revision %d", s.Versions, s.Revision)
 	if s.Compact > 0 {
 		fmt.Fprintf(t, ", compacted at %d", s.Compact)

@@ -3,9 +3,9 @@ package etcdexport
 import (
 	"errors"
 	"fmt"
-	"strings"
 
 	"github.com/keelson-db/keelson/internal/raft/quorumloss"
+	"github.com/keelson-db/keelson/internal/state/membership"
 )
 
 // ErrQuorum refuses an export from too few members.
@@ -60,10 +60,6 @@ func quorumError(a quorumloss.Assessment) error {
 	if len(a.Unknown) < a.Quorum {
 		return fmt.Errorf("%w: the members changed shortly before they were stopped; start the cluster once more, stop it and repeat the export", ErrQuorum)
 	}
-	var names []string
-	for _, m := range a.Unknown {
-		names = append(names, m.Label())
-	}
 	return fmt.Errorf("%w: the cluster has %d voters; add --data-dir for %d of %s. If their data is lost for good, "+
-		"make one member the only one with \"keelson recover\" first", ErrQuorum, a.Voters, len(a.Unknown)-a.Quorum+1, strings.Join(names, ", "))
+		"make one member the only one with \"keelson recover\" first", ErrQuorum, a.Voters, len(a.Unknown)-a.Quorum+1, membership.Labels(a.Unknown))
 }

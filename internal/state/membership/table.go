@@ -14,6 +14,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"sync"
 
 	"github.com/keelson-db/keelson/internal/base/notify"
@@ -261,3 +262,12 @@ func (t *Table) ClusterID() uint64 { return t.cluster }
 
 // LocalID returns the ID of the local member.
 func (t *Table) LocalID() ID { return t.local }
+
+// Labels returns the labels of members, separated by commas.
+func Labels(list []Member) string {
+	var all []string
+	for _, m := range list {
+		all = append(all, m.Label())
+	}
+	return strings.Join(all, ", ")
+}
