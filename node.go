@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"log/slog"
 	"math/rand/v2"
-	"net/url"
 	"sync"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -98,7 +97,7 @@ func prepareCluster(ctx context.Context, members []Config) (prepared []*prepared
 		if all[m.config.Name] != nil {
 			return prepared, fmt.Errorf("two members are called %q: give each a Name of its own", m.config.Name)
 		}
-		all[m.config.Name] = urlStrings(m.config.InitialAdvertisePeerURLs)
+		all[m.config.Name] = config.URLStrings(m.config.InitialAdvertisePeerURLs)
 	}
 	for _, m := range prepared {
 		m.config.InitialCluster = all
@@ -124,7 +123,7 @@ func prepare(ctx context.Context, c Config) (*preparedNode, error) {
 		return nil, err
 	}
 	if _, ok := parsed.InitialCluster[parsed.Name]; ok && len(parsed.InitialCluster) == 1 {
-		parsed.InitialCluster[parsed.Name] = urlStrings(parsed.InitialAdvertisePeerURLs)
+		parsed.InitialCluster[parsed.Name] = config.URLStrings(parsed.InitialAdvertisePeerURLs)
 	}
 	m := &preparedNode{config: parsed, listeners: l, env: server.Env{
 		FS: c.memory, Listen: l.listen, Seed: rand.Uint64(), Log: c.Logger, Metrics: c.Metrics,
@@ -136,7 +135,7 @@ func prepare(ctx context.Context, c Config) (*preparedNode, error) {
 		m.env.Log = slog.New(slog.DiscardHandler)
 	}
 	clients := parsed.ListenClientURLs
-	m.addrs = Addrs{Client: urlStrings(clients[:len(clients)-1]), Peer: urlStrings(parsed.ListenPeerURLs)}
+	m.addrs = Addrs{Client: config.URLStrings(clients[:len(clients)-1]), Peer: config.URLStrings(parsed.ListenPeerURLs)}
 	return m, nil
 }
 
@@ -219,12 +218,4 @@ func closeClient(c *clientv3.Client) error {
 		return err
 	}
 	return nil
-}
-
-func urlStrings(urls []url.URL) []string {
-	all := make([]string, len(urls))
-	for i := range urls {
-		all[i] = urls[i].String()
-	}
-	return all
 }

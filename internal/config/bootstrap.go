@@ -2,6 +2,7 @@ package config
 
 import (
 	"fmt"
+	"maps"
 	"net"
 	"net/url"
 	"slices"
@@ -21,17 +22,11 @@ func (c *Config) CheckBootstrap() error {
 	if !ok {
 		return UnlistedNameError(c.Name, c.initialClusterText())
 	}
-	if !c.JoinsExisting() && !slices.Equal(own, urlStrings(c.InitialAdvertisePeerURLs)) {
+	if !c.JoinsExisting() && !slices.Equal(own, URLStrings(c.InitialAdvertisePeerURLs)) {
 		return nil // package bootstrap resolves the names and reports the difference, which takes precedence
 	}
-	seen := map[string]bool{}
-	for _, peerURLs := range c.InitialCluster {
-		for _, u := range peerURLs {
-			if seen[u] {
-				return fmt.Errorf("initial cluster %s has duplicate url", c.initialClusterText())
-			}
-			seen[u] = true
-		}
+	if HasDuplicateURL(c.InitialCluster) {
+		return fmt.Errorf("initial cluster %s has duplicate url", c.initialClusterText())
 	}
 	return nil
 }
@@ -44,9 +39,12 @@ func UnlistedNameError(name, listed string) error {
 	return fmt.Errorf("couldn't find local name %q in the initial cluster configuration: --name must be one of the names in --initial-cluster=%s", name, listed)
 }
 
-func (c *Config) initialClusterText() string {
+func (c *Config) initialClusterText() string { return FormatInitialCluster(c.InitialCluster) }
+
+// FormatInitialCluster returns peer URLs by member name in the format of --initial-cluster, sorted.
+func FormatInitialCluster(members map[string][]string) string {
 	var pairs []string
-	for name, peerURLs := range c.InitialCluster {
+	for name, peerURLs := range members {
 		for _, u := range peerURLs {
 			pairs = append(pairs, name+"="+u)
 		}
@@ -57,7 +55,7 @@ func (c *Config) initialClusterText() string {
 
 // clusterTextFor returns the --initial-cluster of a cluster with one member.
 func clusterTextFor(name string, list []url.URL) string {
-	pairs := urlStrings(list)
+	pairs := URLStrings(list)
 	for i := range pairs {
 		pairs[i] = name + "=" + pairs[i]
 	}
@@ -107,4 +105,11 @@ func outboundIP() (string, error) {
 	defer conn.Close()
 	ip, _, err := net.SplitHostPort(conn.LocalAddr().String())
 	return ip, err
+}
+
+// HasDuplicateURL reports whether a peer URL is listed twice.
+func HasDuplicateURL(members map[string][]string) bool {
+	all := slices.Concat(slices.Collect(maps.Values(members))...)
+	slices.Sort(all)
+	return len(slices.Compact(all)) < len(all)
 }

@@ -41,8 +41,8 @@ func parseURLList(values []string) ([]url.URL, error) {
 	return all, nil
 }
 
-// urlStrings returns the texts of URLs, in the same order.
-func urlStrings(list []url.URL) []string {
+// URLStrings returns the texts of URLs, in the same order.
+func URLStrings(list []url.URL) []string {
 	out := make([]string, len(list))
 	for i := range list {
 		out[i] = list[i].String()
@@ -50,7 +50,7 @@ func urlStrings(list []url.URL) []string {
 	return out
 }
 
-func joinURLs(list []url.URL) string { return strings.Join(urlStrings(list), ",") }
+func joinURLs(list []url.URL) string { return strings.Join(URLStrings(list), ",") }
 
 func isSocket(u *url.URL) bool { return u.Scheme == "unix" || u.Scheme == "unixs" }
 
@@ -119,7 +119,7 @@ func ParseInitialCluster(value string) (map[string][]string, error) {
 		if err != nil {
 			return nil, err
 		}
-		byName[name] = urlStrings(list)
+		byName[name] = URLStrings(list)
 	}
 	return byName, nil
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/keelson-db/keelson/internal/base/ctxtime"
+	"github.com/keelson-db/keelson/internal/config"
 	"github.com/keelson-db/keelson/internal/state/command"
 	"github.com/keelson-db/keelson/internal/storage"
 	"github.com/keelson-db/keelson/internal/storage/datadir"
@@ -27,7 +28,7 @@ func (d *data) detectPeerURLChange() ([]string, error) {
 		return nil, nil
 	}
 	path := d.dir().File(datadir.PeerURLsFile)
-	urls := urlStrings(d.config.InitialAdvertisePeerURLs)
+	urls := config.URLStrings(d.config.InitialAdvertisePeerURLs)
 	slices.Sort(urls)
 	last, err := readLines(d.env.FS, path)
 	switch {

@@ -453,7 +453,7 @@ func (s *Server) publish(ctx context.Context) {
 	members := s.data.machine.Members()
 	local, _ := members.Get(members.LocalID())
 	want := command.MemberPublish{
-		ID: uint64(members.LocalID()), Name: s.config.Name, ClientURLs: urlStrings(s.config.AdvertiseClientURLs),
+		ID: uint64(members.LocalID()), Name: s.config.Name, ClientURLs: config.URLStrings(s.config.AdvertiseClientURLs),
 		Incarnation: s.data.machine.LogID(), Level: command.Level, Version: version.Keelson(),
 	}
 	if local.Name == want.Name && slices.Equal(local.ClientURLs, want.ClientURLs) && local.Incarnation == want.Incarnation &&

@@ -6,7 +6,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"net/url"
 	"strings"
 	"time"
 
@@ -193,11 +192,3 @@ func (s *Server) alarmMetrics() (list []metrics.Alarm) {
 }
 
 func hex(id uint64) string { return fmt.Sprintf("%x", id) }
-
-func urlStrings(urls []url.URL) []string {
-	var list []string
-	for _, u := range urls {
-		list = append(list, u.String())
-	}
-	return list
-}

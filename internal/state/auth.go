@@ -107,3 +107,14 @@ func PermissionOf(p *authpb.Permission) rbac.Permission {
 func (m *Machine) Authorize(by rbac.Identity, request any) error {
 	return permit.Check(m.auth.View(), m.leases, by, request)
 }
+
+// PermissionType returns the type of a permission in etcd's API.
+func PermissionType(p rbac.Permission) authpb.Permission_Type {
+	switch {
+	case p.Read && p.Write:
+		return authpb.Permission_READWRITE
+	case p.Write:
+		return authpb.Permission_WRITE
+	}
+	return authpb.Permission_READ
+}

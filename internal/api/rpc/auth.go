@@ -12,6 +12,7 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
 	"github.com/keelson-db/keelson/internal/service/authn"
+	"github.com/keelson-db/keelson/internal/state"
 	"github.com/keelson-db/keelson/internal/state/command"
 	"github.com/keelson-db/keelson/internal/state/rbac"
 )
@@ -202,19 +203,9 @@ func (s *authServer) roleGet(ctx context.Context, r *pb.AuthRoleGetRequest) (*pb
 		return out, nil
 	}
 	for _, p := range role.Permissions {
-		out.Perm = append(out.Perm, &authpb.Permission{PermType: permissionType(p), Key: p.Key, RangeEnd: p.End})
+		out.Perm = append(out.Perm, &authpb.Permission{PermType: state.PermissionType(p), Key: p.Key, RangeEnd: p.End})
 	}
 	return out, nil
-}
-
-func permissionType(p rbac.Permission) authpb.Permission_Type {
-	switch {
-	case p.Read && p.Write:
-		return authpb.Permission_READWRITE
-	case p.Write:
-		return authpb.Permission_WRITE
-	}
-	return authpb.Permission_READ
 }
 
 func (s *authServer) roleList(ctx context.Context, r *pb.AuthRoleListRequest) (*pb.AuthRoleListResponse, error) {

@@ -152,7 +152,7 @@ func userAndRoleTables(v *rbac.View) (users, roles table, err error) {
 		r, _ := v.Role(name)
 		role := &authpb.Role{Name: []byte(r.Name)}
 		for _, p := range r.Permissions {
-			role.KeyPermission = append(role.KeyPermission, &authpb.Permission{PermType: permissionType(p), Key: p.Key, RangeEnd: p.End})
+			role.KeyPermission = append(role.KeyPermission, &authpb.Permission{PermType: state.PermissionType(p), Key: p.Key, RangeEnd: p.End})
 		}
 		row, err := proto.Marshal(role)
 		if err != nil {
@@ -161,16 +161,6 @@ func userAndRoleTables(v *rbac.View) (users, roles table, err error) {
 		roles.add(name, row)
 	}
 	return users, roles, nil
-}
-
-func permissionType(p rbac.Permission) authpb.Permission_Type {
-	switch {
-	case p.Read && p.Write:
-		return authpb.READWRITE
-	case p.Write:
-		return authpb.WRITE
-	}
-	return authpb.READ
 }
 
 // leaseTable returns the leases. The remaining TTL is not written: an etcd without lease checkpoints, which is the

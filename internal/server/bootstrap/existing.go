@@ -1,15 +1,14 @@
 package bootstrap
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
+	"github.com/coreos/go-semver/semver"
 	"go.etcd.io/etcd/api/v3/version"
 
 	"github.com/keelson-db/keelson/internal/state/membership"
@@ -158,7 +157,7 @@ func (p *planner) compatible(ctx context.Context, cluster *remoteCluster, local 
 			p.log.Warn("a member does not know its cluster's version", "member", fmt.Sprintf("%x", uint64(m.ID)), "version", answer.Cluster)
 			continue
 		}
-		if v.less(lowest) || highest.less(v) {
+		if v.LessThan(lowest) || highest.LessThan(v) {
 			p.log.Error("this release does not support the cluster's version", "member", fmt.Sprintf("%x", uint64(m.ID)),
 				"version", answer.Cluster, "lowest", lowest.String(), "highest", highest.String())
 			return false
@@ -178,33 +177,22 @@ func (p *planner) downgradeEnabled(ctx context.Context, others []membership.Memb
 	return false
 }
 
-// release is a version without the patch number.
-type release struct{ major, minor int }
-
-func (r release) less(other release) bool {
-	return cmp.Or(cmp.Compare(r.major, other.major), cmp.Compare(r.minor, other.minor)) < 0
-}
-
-// String returns the version with patch number 0.
-func (r release) String() string { return fmt.Sprintf("%d.%d.0", r.major, r.minor) }
-
-func parseRelease(text string) (release, error) {
-	parts := strings.Split(text, ".")
-	if len(parts) != 3 {
-		return release{}, fmt.Errorf("%q is not a version", text)
+// parseRelease returns a version without its patch number.
+func parseRelease(text string) (semver.Version, error) {
+	v, err := semver.NewVersion(text)
+	if err != nil {
+		return semver.Version{}, err
 	}
-	major, errMajor := strconv.Atoi(parts[0])
-	minor, errMinor := strconv.Atoi(parts[1])
-	return release{major, minor}, errors.Join(errMajor, errMinor)
+	return semver.Version{Major: v.Major, Minor: v.Minor}, nil
 }
 
 // allowedVersions returns the range of cluster versions that this release supports. While a cluster is downgraded to
 // this release, its version is still that of the next one.
-func allowedVersions(downgrading bool) (lowest, highest release) {
+func allowedVersions(downgrading bool) (lowest, highest semver.Version) {
 	highest, _ = parseRelease(version.Version)
 	lowest, _ = parseRelease(version.MinClusterVersion)
 	if downgrading {
-		highest.minor++
+		highest.Minor++
 		lowest = highest
 	}
 	return lowest, highest

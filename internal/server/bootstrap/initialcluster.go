@@ -3,7 +3,6 @@ package bootstrap
 import (
 	"cmp"
 	"slices"
-	"strings"
 
 	"github.com/keelson-db/keelson/internal/config"
 	"github.com/keelson-db/keelson/internal/state/membership"
@@ -13,30 +12,10 @@ import (
 type initialCluster map[string][]string
 
 // String returns the list in the format of --initial-cluster, sorted.
-func (c initialCluster) String() string {
-	var pairs []string
-	for name, urls := range c {
-		for _, u := range urls {
-			pairs = append(pairs, name+"="+u)
-		}
-	}
-	slices.Sort(pairs)
-	return strings.Join(pairs, ",")
-}
+func (c initialCluster) String() string { return config.FormatInitialCluster(c) }
 
 // hasDuplicateURL reports whether a URL is listed twice.
-func (c initialCluster) hasDuplicateURL() bool {
-	seen := map[string]bool{}
-	for _, urls := range c {
-		for _, u := range urls {
-			if seen[u] {
-				return true
-			}
-			seen[u] = true
-		}
-	}
-	return false
-}
+func (c initialCluster) hasDuplicateURL() bool { return config.HasDuplicateURL(c) }
 
 // checkLocal returns an error if the local member is not listed.
 func (c initialCluster) checkLocal(name string) error {

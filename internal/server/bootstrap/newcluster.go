@@ -141,12 +141,7 @@ func (p *planner) checkAdvertisedURLs(ctx context.Context, own []string) error {
 
 // advertisedURLs returns this member's advertised peer URLs, sorted.
 func (p *planner) advertisedURLs() []string {
-	var all []string
-	for i := range p.config.InitialAdvertisePeerURLs {
-		all = append(all, p.config.InitialAdvertisePeerURLs[i].String())
-	}
-	slices.Sort(all)
-	return all
+	return slices.Sorted(slices.Values(config.URLStrings(p.config.InitialAdvertisePeerURLs)))
 }
 
 // without returns the elements of a that are not in b.
