@@ -11,19 +11,14 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"math/big"
 	"net"
 	"os"
 	"path/filepath"
 	"time"
 )
 
-const (
-	// serialBits is the length of a serial number in bits.
-	serialBits = 128
-	// maxValidityYears limits the validity: a certificate's dates end with the year 9999.
-	maxValidityYears = 1000
-)
+// maxValidityYears limits the validity: a certificate's dates end with the year 9999.
+const maxValidityYears = 1000
 
 // ErrValidity is returned for a validity of zero or too many years.
 var ErrValidity = errors.New("selfSignedCertValidity is invalid,it should be greater than 0")
@@ -56,12 +51,7 @@ func SelfSigned(dir string, hosts []string, years uint, log *slog.Logger) (certF
 
 // selfSign returns a new certificate and its key in DER.
 func selfSign(hosts []string, now time.Time, years uint) (cert, key []byte, err error) {
-	serial, err := rand.Int(rand.Reader, new(big.Int).Lsh(big.NewInt(1), serialBits))
-	if err != nil {
-		return nil, nil, err
-	}
 	template := x509.Certificate{
-		SerialNumber:          serial,
 		Subject:               pkix.Name{Organization: []string{"Keelson"}},
 		NotBefore:             now,
 		NotAfter:              now.AddDate(int(years), 0, 0),

@@ -7,12 +7,7 @@ import (
 
 // openDescriptors returns the number of open file descriptors of this process, or 0 if /proc is not mounted.
 func openDescriptors() float64 {
-	dir, err := os.Open("/proc/self/fd")
-	if err != nil {
-		return 0
-	}
-	defer dir.Close()
-	names, err := dir.Readdirnames(-1)
+	names, err := os.ReadDir("/proc/self/fd")
 	if err != nil || len(names) == 0 {
 		return 0
 	}

@@ -62,7 +62,6 @@ func New() *Set {
 	b.clusterVersion(&s.sources)
 	b.descriptors()
 
-	register(b, &b.hot)
 	b.registry.MustRegister(
 		collectors.NewGoCollector(),
 		collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}),
@@ -83,7 +82,6 @@ func (s *Set) Add(all ...prometheus.Collector) {
 type builder struct {
 	registry *prometheus.Registry
 	own      *Group
-	hot      hotCounters
 }
 
 // register registers and returns a collector.

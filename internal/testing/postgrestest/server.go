@@ -76,7 +76,7 @@ func missing(t testing.TB, program string) {
 func Start(t testing.TB, settings ...string) *Server {
 	t.Helper()
 	s := newServer(t, settings)
-	s.run(t, "initdb", "-D", s.data(), "-U", superuser, "--auth=trust", "--no-sync", "--no-instructions", "--encoding=UTF8", "--locale=C")
+	s.run(t, "initdb", "-D", s.DataDir(), "-U", superuser, "--auth=trust", "--no-sync", "--no-instructions", "--encoding=UTF8", "--locale=C")
 	s.Start(t)
 	return s
 }
@@ -85,7 +85,7 @@ func Start(t testing.TB, settings ...string) *Server {
 func (s *Server) Standby(t testing.TB, name string, settings ...string) *Server {
 	t.Helper()
 	standby := newServer(t, settings)
-	standby.run(t, "pg_basebackup", "-D", standby.data(), "-d", s.URL("application_name", name), "--checkpoint=fast", "--no-sync", "-R")
+	standby.run(t, "pg_basebackup", "-D", standby.DataDir(), "-d", s.URL("application_name", name), "--checkpoint=fast", "--no-sync", "-R")
 	standby.Start(t)
 	return standby
 }
@@ -103,7 +103,7 @@ func newServer(t testing.TB, settings []string) *Server {
 	}, settings...)}
 	t.Cleanup(func() {
 		s.Kill(t)
-		removeSharedMemory(t, s.data())
+		removeSharedMemory(t, s.DataDir())
 		if err := os.RemoveAll(dir); err != nil {
 			t.Error(err)
 		}
@@ -156,18 +156,16 @@ func (s *Server) run(t testing.TB, name string, args ...string) {
 	}
 }
 
-func (s *Server) data() string { return filepath.Join(s.dir, "data") }
-
 // SocketDir returns the directory of the Unix socket, which is the host in a URL.
 func (s *Server) SocketDir() string { return s.dir }
 
 // DataDir returns the directory with postgresql.conf and pg_hba.conf.
-func (s *Server) DataDir() string { return s.data() }
+func (s *Server) DataDir() string { return filepath.Join(s.dir, "data") }
 
 // Start starts the server again after Kill, and waits until it accepts connections.
 func (s *Server) Start(t testing.TB) {
 	t.Helper()
-	args := []string{"-D", s.data()}
+	args := []string{"-D", s.DataDir()}
 	for _, setting := range s.settings {
 		args = append(args, "-c", setting)
 	}

@@ -16,7 +16,7 @@ func TestNothingRemains(t *testing.T) {
 	t.Run("server", func(t *testing.T) {
 		s := Start(t)
 		var ok bool
-		if id, ok = sharedMemory(t, s.data()); !ok {
+		if id, ok = sharedMemory(t, s.DataDir()); !ok {
 			t.Fatal("the server has no shared memory")
 		}
 		maps, err := os.ReadFile(fmt.Sprintf("/proc/%d/maps", s.process.Process.Pid))
