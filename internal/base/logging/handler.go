@@ -20,7 +20,7 @@ type handler struct {
 // Enabled reports whether lines of the level are written.
 func (h *handler) Enabled(_ context.Context, level slog.Level) bool { return level >= h.level }
 
-// Handle writes one line. Writer counts failed writes.
+// Handle writes one line.
 func (h *handler) Handle(_ context.Context, r slog.Record) error {
 	attrs := append(make([]slog.Attr, 0, usualAttrs), h.attrs...)
 	for a := range r.Attrs {

@@ -22,8 +22,8 @@ func TestLogRotation(t *testing.T) {
 	for i := range lines {
 		log.Info("a line that is long enough for the file to fill", "number", i, "padding", strings.Repeat("x", 500))
 	}
-	if err := w.Close(); err != nil || w.Failed() != 0 || w.Dropped() != 0 {
-		t.Fatalf("%v, %d writes failed, %d lines dropped", err, w.Failed(), w.Dropped())
+	if err := w.Close(); err != nil || dropped(w) != 0 {
+		t.Fatalf("%v, %d lines dropped", err, dropped(w))
 	}
 	files, err := filepath.Glob(filepath.Join(filepath.Dir(file), "server*.log"))
 	if err != nil || len(files) != 2 {
@@ -60,8 +60,11 @@ func TestLogRotationLimitsDoNotOverflow(t *testing.T) {
 		t.Fatal(err)
 	}
 	log.Info("a line")
-	if err := w.Close(); err != nil || w.Failed() != 0 {
-		t.Errorf("%v, %d writes failed", err, w.Failed())
+	if err := w.Close(); err != nil {
+		t.Error(err)
+	}
+	if text, err := os.ReadFile(o.Outputs[0]); err != nil || !strings.Contains(string(text), "a line") {
+		t.Errorf("the file has %q, %v", text, err)
 	}
 	if time.Duration(maxRotationAge)*24*time.Hour < 0 || int64(maxRotationSize)<<20 < 0 {
 		t.Error("the bounds are too large themselves")

@@ -23,7 +23,7 @@ const (
 var ErrStuck = errors.New("the log output does not accept lines: the last ones are lost")
 
 // Writer writes log lines to the outputs. Each output has its own queue, so that a blocked pipe does not delay the
-// lines for a file. The lines of a failed write are lost and the failure is counted.
+// lines for a file. The lines of a failed write are lost.
 type Writer struct {
 	outputs []*logOutput
 	format  string
@@ -54,33 +54,10 @@ type logOutput struct {
 	closed        bool   // the output is closed
 	dropped       uint64 // lines that did not fit into the queue
 	reportedDrops uint64 // dropped lines that are mentioned in the output
-	failed        uint64 // writes that failed
 }
 
 func newLogOutput(name string, file io.WriteCloser) *logOutput {
 	return &logOutput{name: name, file: file, wake: notify.NewWakeup(), writing: make(chan struct{}, 1)}
-}
-
-// Dropped returns the number of lines lost because an output was too slow.
-func (w *Writer) Dropped() uint64 {
-	var n uint64
-	for _, o := range w.outputs {
-		o.mu.Lock()
-		n += o.dropped
-		o.mu.Unlock()
-	}
-	return n
-}
-
-// Failed returns the number of failed writes.
-func (w *Writer) Failed() uint64 {
-	var n uint64
-	for _, o := range w.outputs {
-		o.mu.Lock()
-		n += o.failed
-		o.mu.Unlock()
-	}
-	return n
 }
 
 // write adds a line to every output.
@@ -97,9 +74,7 @@ func (o *logOutput) add(line []byte) {
 	case o.closed:
 		o.dropped++
 	case !o.async:
-		if _, err := o.file.Write(line); err != nil {
-			o.failed++
-		}
+		_, _ = o.file.Write(line) // a log has no place to report its own failure
 	case len(o.pending)+len(line) > QueueBytes:
 		o.dropped++
 	default:
@@ -164,16 +139,11 @@ func (o *logOutput) flush(format string) {
 	if lost > 0 {
 		lines = appendDroppedLine(lines, format, lost)
 	}
-	failed := false
 	if len(lines) > 0 {
-		_, err := o.file.Write(lines)
-		failed = err != nil
+		_, _ = o.file.Write(lines) // a log has no place to report its own failure
 	}
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	if failed {
-		o.failed++
-	}
 	o.spare = lines[:0]
 }
 

@@ -16,18 +16,8 @@ type Disk struct {
 	WALWriteBytes *Counter
 	// BackendCommit is the time of a commit to the storage engine.
 	BackendCommit prometheus.Histogram
-	// BackendDefrag is the time of a defragmentation.
-	BackendDefrag prometheus.Histogram
 	// BackendSnapshot is the time to send a backup snapshot.
 	BackendSnapshot prometheus.Histogram
-	// DefragInflight is 1 while a defragmentation runs.
-	DefragInflight prometheus.Gauge
-	// SnapDBFsync is the time to sync a received database snapshot.
-	SnapDBFsync prometheus.Histogram
-	// SnapDBSave is the time to save a received database snapshot.
-	SnapDBSave prometheus.Histogram
-	// SnapFsync is the time to sync a raft snapshot record.
-	SnapFsync prometheus.Histogram
 }
 
 func newDisk(b *builder) *Disk {
@@ -36,13 +26,13 @@ func newDisk(b *builder) *Disk {
 		WALWrite:        b.histogram("etcd_disk_wal_write_duration_seconds", "Time of one write to the raft log, without the sync.", exponential(0.001, 14)),
 		WALWriteBytes:   b.hotGauge("etcd_disk_wal_write_bytes_total", "Bytes written to the raft log."),
 		BackendCommit:   b.histogram("etcd_disk_backend_commit_duration_seconds", "Time of one commit to the storage engine.", exponential(0.001, 14)),
-		BackendDefrag:   b.histogram("etcd_disk_backend_defrag_duration_seconds", "Time of one defragmentation.", exponential(.1, 13)),
 		BackendSnapshot: b.histogram("etcd_disk_backend_snapshot_duration_seconds", "Time to send one backup snapshot.", exponential(.01, 17)),
-		DefragInflight:  b.gauge("etcd_disk_defrag_inflight", "1 while a defragmentation runs."),
-		SnapDBFsync:     b.histogram("etcd_snap_db_fsync_duration_seconds", "Time to sync a received database snapshot.", exponential(0.001, 14)),
-		SnapDBSave:      b.histogram("etcd_snap_db_save_total_duration_seconds", "Time to save a received database snapshot.", exponential(0.1, 10)),
-		SnapFsync:       b.histogram("etcd_snap_fsync_duration_seconds", "Time to sync a raft snapshot record.", exponential(0.001, 14)),
 	}
+	b.histogram("etcd_disk_backend_defrag_duration_seconds", "Time of one defragmentation.", exponential(.1, 13))
+	b.gauge("etcd_disk_defrag_inflight", "1 while a defragmentation runs.")
+	b.histogram("etcd_snap_db_fsync_duration_seconds", "Time to sync a received database snapshot.", exponential(0.001, 14))
+	b.histogram("etcd_snap_db_save_total_duration_seconds", "Time to save a received database snapshot.", exponential(0.1, 10))
+	b.histogram("etcd_snap_fsync_duration_seconds", "Time to sync a raft snapshot record.", exponential(0.001, 14))
 	for _, name := range []string{
 		"etcd_debugging_disk_backend_commit_rebalance_duration_seconds",
 		"etcd_debugging_disk_backend_commit_spill_duration_seconds",

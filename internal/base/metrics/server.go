@@ -33,8 +33,6 @@ type Server struct {
 	SlowReadIndex prometheus.Counter
 	// ReadIndexFailed counts failed ReadIndex requests of linearizable reads.
 	ReadIndexFailed prometheus.Counter
-	// SnapshotApplyInProgress is 1 while a snapshot from a peer is being applied.
-	SnapshotApplyInProgress prometheus.Gauge
 	// Quota is the effective space quota in bytes.
 	Quota prometheus.Gauge
 	// ClientRequests counts requests by the client's API version.
@@ -61,7 +59,6 @@ func newServer(b *builder) *Server {
 		ProposalsFailed:         b.counter("etcd_server_proposals_failed_total", "Proposals that timed out or were dropped."),
 		SlowReadIndex:           b.counter("etcd_server_slow_read_indexes_total", "Slow ReadIndex requests of linearizable reads."),
 		ReadIndexFailed:         b.counter("etcd_server_read_indexes_failed_total", "Failed ReadIndex requests of linearizable reads."),
-		SnapshotApplyInProgress: b.gauge("etcd_server_snapshot_apply_in_progress_total", "1 while a received snapshot is being applied."),
 		Quota:                   b.gauge("etcd_server_quota_backend_bytes", "Effective space quota in bytes."),
 		ClientRequests:          newClientRequests(b),
 		HealthSuccess:           b.counter("etcd_server_health_success", "Healthy responses of /health."),
@@ -75,6 +72,7 @@ func newServer(b *builder) *Server {
 		id:             b.gaugeVec("etcd_server_id", "The member ID in hexadecimal.", "server_id"),
 		features:       b.gaugeVec("etcd_server_feature_enabled", "1 for an enabled feature gate.", "name", "stage"),
 	}
+	b.gauge("etcd_server_snapshot_apply_in_progress_total", "1 while a received snapshot is being applied.")
 	s.ApplyDuration = b.histogramVec("etcd_server_apply_duration_seconds",
 		"Time to apply one request to the state.", exponential(0.0001, 20), "version", "op", "success")
 	s.RangeDuration = b.histogramVec("etcd_server_range_duration_seconds",

@@ -32,7 +32,6 @@ type Log struct {
 	// Snapshot is the newest snapshot that the log knows to be committed; its ConfState may be nil.
 	Snapshot *SnapshotRecord
 	Last     EntryID
-	Torn     bool // the last record was cut short by a crash; it was never acknowledged
 
 	dir       string
 	files     []string
@@ -77,8 +76,7 @@ func (l *Log) read() (err error) {
 	var sum uint32
 	for i := range l.files {
 		if sum, err = l.readFile(i, sum); errors.Is(err, errTorn) {
-			l.Torn = true
-			break
+			break // the record was never acknowledged
 		}
 		if err != nil {
 			return fmt.Errorf("%s: %w", l.files[i], err)

@@ -117,7 +117,7 @@ func TestLaterEntryTruncatesLog(t *testing.T) {
 	if got := entryTexts(t, l, 3); !slices.Equal(got, []string{"4/1:old", "5/2:new"}) {
 		t.Errorf("the entries are %q", got)
 	}
-	if l.NodeID != 7 || l.ClusterID != 9 || l.HardState.GetCommit() != 4 || l.HardState.GetTerm() != 2 || l.Last != (EntryID{5, 2}) || l.Torn {
+	if l.NodeID != 7 || l.ClusterID != 9 || l.HardState.GetCommit() != 4 || l.HardState.GetTerm() != 2 || l.Last != (EntryID{5, 2}) {
 		t.Errorf("the log is %+v", l)
 	}
 	if at, err := l.BacklogStart(5, 2, 1<<20); err != nil || at != (EntryID{3, 1}) {

@@ -39,18 +39,16 @@ type sortLimits struct{ bytes, rows int }
 
 // recordStats counts the records that are to be sorted.
 type recordStats struct {
-	rows, bytes   int64 // of all records
-	small, packed int64 // of the sorted ones: their number, and their bytes in runs
+	bytes  int64 // of all records
+	packed int64 // bytes of the sorted ones in runs
 }
 
 func (s *recordStats) add(r mvcc.Row) {
 	if r.Delete {
 		return
 	}
-	s.rows++
 	s.bytes += int64(r.Value.Len)
 	if shouldSort(r.Value.Len) {
-		s.small++
 		s.packed += int64(r.Value.Len) + posBytes + extsort.RowHeader
 	}
 }

@@ -26,13 +26,13 @@ func existingArgs(p *fakePeer) string {
 func TestAddedMemberJoinsExistingCluster(t *testing.T) {
 	b := newRunningCluster(t)
 	plan, err := resolveArgs(t, existingArgs(b), nil)
-	wantPlan(t, plan, err, fmt.Sprintf("cluster abc local 9 existing true lost false sources [%s]: 5=b[%s] 9=[%s]", b.URL, b.URL, ownURL))
+	wantPlan(t, plan, err, fmt.Sprintf("cluster abc local 9 existing true sources [%s]: 5=b[%s] 9=[%s]", b.URL, b.URL, ownURL))
 	b.members[0].Learner = true
 	plan, err = resolveArgs(t, existingArgs(b), nil)
-	wantPlan(t, plan, err, fmt.Sprintf("cluster abc local 9 existing true lost false sources [%s]: 5=b[%s] 9=[%s]L", b.URL, b.URL, ownURL))
+	wantPlan(t, plan, err, fmt.Sprintf("cluster abc local 9 existing true sources [%s]: 5=b[%s] 9=[%s]L", b.URL, b.URL, ownURL))
 	b.members[0].ClientURLs = []string{"http://127.0.0.1:3"}
-	if plan, err = resolveArgs(t, existingArgs(b), nil); err != nil || !plan.DataLost {
-		t.Errorf("a member that has started before is not told of: %+v %v", plan, err)
+	if plan, err = resolveArgs(t, existingArgs(b), nil); err != nil || plan.Local != 9 {
+		t.Errorf("a member that has started before does not keep its ID: %+v %v", plan, err)
 	}
 }
 

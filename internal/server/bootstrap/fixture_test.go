@@ -136,7 +136,7 @@ func wantError(t *testing.T, what string, err error, want string) {
 
 // summary is a Plan in one line.
 func summary(plan Plan) string {
-	text := fmt.Sprintf("cluster %x local %x existing %t lost %t sources %v:", plan.Cluster, uint64(plan.Local), plan.Existing, plan.DataLost, plan.Sources)
+	text := fmt.Sprintf("cluster %x local %x existing %t sources %v:", plan.Cluster, uint64(plan.Local), plan.Existing, plan.Sources)
 	for _, m := range plan.Members {
 		text += fmt.Sprintf(" %x=%s%v", uint64(m.ID), m.Name, m.PeerURLs)
 		if m.Learner {

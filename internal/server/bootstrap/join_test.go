@@ -27,7 +27,7 @@ func TestJoin(t *testing.T) {
 		return JoinResponse{Cluster: 0xabc, Local: 9, Members: members}, nil
 	}
 	plan, err := resolveArgs(t, fmt.Sprintf("--join=%s,%s --join-token=k1..secret --initial-advertise-peer-urls=http://127.0.0.1:2,http://127.0.0.1:1", dead, other.URL), nil)
-	wantPlan(t, plan, err, fmt.Sprintf("cluster abc local 9 existing true lost false sources [%s]: 5=[%s] 9=[http://127.0.0.1:1 http://127.0.0.1:2]L", other.URL, other.URL))
+	wantPlan(t, plan, err, fmt.Sprintf("cluster abc local 9 existing true sources [%s]: 5=[%s] 9=[http://127.0.0.1:1 http://127.0.0.1:2]L", other.URL, other.URL))
 	if got.Secret != "secret" || got.Name != "" || got.Version != version.EtcdAPI() || got.Replaces != 0 {
 		t.Errorf("%+v", got)
 	}

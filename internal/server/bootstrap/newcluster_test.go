@@ -16,7 +16,7 @@ import (
 
 func TestSingleMemberIDsMatchEtcd(t *testing.T) {
 	plan, err := resolveArgs(t, "", nil)
-	wantPlan(t, plan, err, "cluster cdf818194e3a8c32 local 8e9e05c52164694d existing false lost false sources []: 8e9e05c52164694d=default[http://localhost:2380]")
+	wantPlan(t, plan, err, "cluster cdf818194e3a8c32 local 8e9e05c52164694d existing false sources []: 8e9e05c52164694d=default[http://localhost:2380]")
 }
 
 // TestThreeMemberIDsMatchEtcd compares with the ids that an etcd of three members had.
@@ -29,7 +29,7 @@ func TestThreeMemberIDsMatchEtcd(t *testing.T) {
 		"--name=c --initial-advertise-peer-urls=http://127.0.0.1:13382": "2ec09f3b27faeea8",
 	} {
 		plan, err := resolveArgs(t, listed+args, nil)
-		wantPlan(t, plan, err, "cluster 728a9fc9659c7906 local "+local+" existing false lost false sources []: "+members)
+		wantPlan(t, plan, err, "cluster 728a9fc9659c7906 local "+local+" existing false sources []: "+members)
 	}
 }
 
@@ -194,7 +194,7 @@ func TestAutoRejoinAfterDataLoss(t *testing.T) {
 				continue // the member's new id is on the list: it is the one that is meant
 			}
 			plan, err := resolveArgs(t, args+"--auto-rejoin --initial-cluster-state="+state, nil)
-			wantPlan(t, plan, err, fmt.Sprintf("cluster %x local 4d existing true lost false sources [%s]: 5=[%s] 4d=[%s]", founding.Cluster, other.URL, other.URL, own))
+			wantPlan(t, plan, err, fmt.Sprintf("cluster %x local 4d existing true sources [%s]: 5=[%s] 4d=[%s]", founding.Cluster, other.URL, other.URL, own))
 			if got.Replaces != memberIDOf(own) || got.Name != "a" || len(got.PeerURLs) != 1 || got.PeerURLs[0] != own {
 				t.Errorf("%s %s: asked with %+v", name, state, got)
 			}

@@ -74,10 +74,7 @@ func (c *remoteCluster) otherPeerURLs(local membership.ID) []string {
 
 // plan returns the Plan of a member of the running cluster.
 func (c *remoteCluster) plan(local membership.ID) Plan {
-	self, _ := c.find(local)
-	return Plan{
-		Cluster: c.id, Local: local, Members: c.members, Existing: true, Sources: c.otherPeerURLs(local), DataLost: len(self.ClientURLs) > 0,
-	}
+	return Plan{Cluster: c.id, Local: local, Members: c.members, Existing: true, Sources: c.otherPeerURLs(local)}
 }
 
 // members reads the member list at a peer URL.

@@ -40,8 +40,6 @@ type Plan struct {
 	Existing bool
 	// Sources are the peer URLs of the other members of a running cluster, from which the state can be fetched.
 	Sources []string
-	// DataLost reports that the cluster knows this member as started, so it has lost its data.
-	DataLost bool
 }
 
 // planner makes one Plan.

@@ -73,7 +73,7 @@ func TestSRVRecordsOfExistingCluster(t *testing.T) {
 	defer client.CloseIdleConnections()
 	c := parseArgs(t, "--discovery-srv=d --name=a --initial-cluster-state=existing --initial-advertise-peer-urls="+ownURL)
 	plan, err := Resolve(t.Context(), c, Options{Client: client, Resolver: dns, Log: slog.New(slog.DiscardHandler)})
-	wantPlan(t, plan, err, fmt.Sprintf("cluster abc local 9 existing true lost false sources [%s]: 5=b[%s] 9=[%s]", b.URL, b.URL, ownURL))
+	wantPlan(t, plan, err, fmt.Sprintf("cluster abc local 9 existing true sources [%s]: 5=b[%s] 9=[%s]", b.URL, b.URL, ownURL))
 }
 
 func TestSRVErrorsMatchEtcd(t *testing.T) {

@@ -19,7 +19,6 @@ type RecordInfo struct {
 	Offset   int64
 	Kind     Kind
 	BatchEnd bool
-	Synced   int64 // offset up to which this file was durable when the record was written
 
 	Index     uint64 // entry, prefix; begin: the prefix
 	Term      uint64 // of Index
@@ -158,8 +157,7 @@ func (r *recordReader) recycled() (bool, error) {
 func (rec *record) info(file string, segment uint64) RecordInfo {
 	i := RecordInfo{
 		File: file, Segment: segment, Offset: rec.off,
-		Kind: rec.kind, BatchEnd: rec.batchEnd(), Synced: int64(rec.synced),
-	}
+		Kind: rec.kind, BatchEnd: rec.batchEnd()}
 	c := rec.change(segment)
 	switch rec.kind {
 	case KindBegin:

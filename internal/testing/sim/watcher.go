@@ -10,7 +10,6 @@ import (
 
 // watcher is a client that watches a range of keys. When its member fails, it continues on another one.
 type watcher struct {
-	sim     *Sim
 	check   *check.Watch
 	process *process // whose stream it reads; nil while it has none
 	stream  *watch.Stream
@@ -27,7 +26,7 @@ type response struct {
 
 func (s *Sim) startWatchers() {
 	for _, w := range []*check.Watch{s.history.Watch("w1", "k", "l", 2), s.history.Watch("w2", "k0", "k3", 2)} {
-		s.watchers = append(s.watchers, &watcher{sim: s, check: w})
+		s.watchers = append(s.watchers, &watcher{check: w})
 	}
 }
 
