@@ -35,25 +35,17 @@ type Row struct{ Key, Value []byte }
 func NewBucket(name string, rows []Row) Bucket {
 	rows = slices.Clone(rows)
 	slices.SortFunc(rows, func(a, b Row) int { return strings.Compare(string(a.Key), string(b.Key)) })
-	return Bucket{
-		Name: name,
-		Lengths: func(yield func(key, value int) error) error {
-			for _, r := range rows {
-				if err := yield(len(r.Key), len(r.Value)); err != nil {
-					return err
-				}
+	each := func(yield func(key, value []byte) error) error {
+		for _, r := range rows {
+			if err := yield(r.Key, r.Value); err != nil {
+				return err
 			}
-			return nil
-		},
-		Rows: func(yield func(key, value []byte) error) error {
-			for _, r := range rows {
-				if err := yield(r.Key, r.Value); err != nil {
-					return err
-				}
-			}
-			return nil
-		},
+		}
+		return nil
 	}
+	return Bucket{Name: name, Rows: each, Lengths: func(yield func(key, value int) error) error {
+		return each(func(key, value []byte) error { return yield(len(key), len(value)) })
+	}}
 }
 
 // Layout is the layout of a file that can be written.

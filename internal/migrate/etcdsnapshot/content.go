@@ -3,6 +3,7 @@ package etcdsnapshot
 import (
 	"encoding/binary"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"strconv"
 
@@ -13,7 +14,6 @@ import (
 	"github.com/keelson-db/keelson/internal/migrate/etcdfile"
 	"github.com/keelson-db/keelson/internal/state"
 	"github.com/keelson-db/keelson/internal/state/lease"
-	"github.com/keelson-db/keelson/internal/state/membership"
 	"github.com/keelson-db/keelson/internal/state/mvcc"
 	"github.com/keelson-db/keelson/internal/state/rbac"
 )
@@ -28,100 +28,77 @@ type Versions struct {
 type table struct {
 	name string
 	rows []etcdfile.Row
+	err  error // of rows that could not be encoded
 }
 
 func (t *table) add(key string, value []byte) {
 	t.rows = append(t.rows, etcdfile.Row{Key: []byte(key), Value: value})
 }
 
+// addJSON adds a row whose value is in JSON.
+func (t *table) addJSON(key string, value any) {
+	row, err := json.Marshal(value)
+	t.add(key, row)
+	t.err = errors.Join(t.err, err)
+}
+
+// encode encodes a message for a row.
+func (t *table) encode(m proto.Message) []byte {
+	b, err := proto.Marshal(m)
+	t.err = errors.Join(t.err, err)
+	return b
+}
+
 // tables returns all buckets except the one with the keys.
 func tables(s *state.View, v Versions) ([]table, error) {
-	meta, err := metaTable(s, v)
-	if err != nil {
+	raised, alarmsErr := s.Alarms()
+	auth, authErr := s.Auth()
+	leases, leasesErr := s.Leases()
+	if err := errors.Join(alarmsErr, authErr, leasesErr); err != nil {
 		return nil, err
 	}
-	cluster, err := clusterTable(s, v)
-	if err != nil {
-		return nil, err
+	members, removed, alarms := table{name: etcddir.BucketMembers}, table{name: etcddir.BucketMembersRemoved}, table{name: etcddir.BucketAlarm}
+	for _, m := range s.Members.List() {
+		members.addJSON(strconv.FormatUint(uint64(m.ID), 16), m)
 	}
-	members, err := memberTable(s.Members.List())
-	if err != nil {
-		return nil, err
-	}
-	removed := table{name: etcddir.BucketMembersRemoved}
 	for _, id := range s.Members.RemovedIDs() {
 		removed.add(strconv.FormatUint(uint64(id), 16), []byte("removed"))
 	}
-	raised, err := s.Alarms()
-	if err != nil {
-		return nil, err
-	}
-	alarms := table{name: etcddir.BucketAlarm}
 	for _, a := range raised {
-		key, err := proto.Marshal(a)
-		if err != nil {
-			return nil, fmt.Errorf("encode an alarm: %w", err)
+		alarms.add(string(alarms.encode(a)), nil)
+	}
+	users, roles := userAndRoleTables(auth)
+	all := []table{metaTable(s, v), clusterTable(s, v), members, removed, alarms, authTable(auth), users, roles, leaseTable(leases)}
+	for _, t := range all {
+		if t.err != nil {
+			return nil, fmt.Errorf("encode the bucket %s: %w", t.name, t.err)
 		}
-		alarms.add(string(key), nil)
 	}
-	auth, err := s.Auth()
-	if err != nil {
-		return nil, err
-	}
-	users, roles, err := userAndRoleTables(auth)
-	if err != nil {
-		return nil, err
-	}
-	leases, err := s.Leases()
-	if err != nil {
-		return nil, err
-	}
-	return []table{meta, cluster, members, removed, alarms, authTable(auth), users, roles, leaseTable(leases)}, nil
+	return all, nil
 }
 
-func metaTable(s *state.View, v Versions) (table, error) {
+func metaTable(s *state.View, v Versions) table {
 	t := table{name: etcddir.BucketMeta}
 	t.add(etcddir.MetaConsistentIndex, binary.BigEndian.AppendUint64(nil, s.Applied.Index))
 	t.add(etcddir.MetaTerm, binary.BigEndian.AppendUint64(nil, s.Applied.Term))
 	t.add(etcddir.MetaStorageVersion, []byte(v.Storage))
-	conf, err := json.Marshal(s.ConfState)
-	if err != nil {
-		return table{}, fmt.Errorf("encode the voters: %w", err)
-	}
-	t.add(etcddir.MetaConfState, conf)
+	t.addJSON(etcddir.MetaConfState, s.ConfState)
 	for name, rev := range map[string]mvcc.Rev{etcddir.MetaScheduledCompactRev: s.KV.CompactRev, etcddir.MetaFinishedCompactRev: s.KV.GCRev} {
 		if rev > 0 {
 			at := mvcc.Row{Pos: mvcc.Pos{Rev: rev}}
 			t.add(name, at.AppendEtcdKey(nil))
 		}
 	}
-	return t, nil
+	return t
 }
 
-func clusterTable(s *state.View, v Versions) (table, error) {
+func clusterTable(s *state.View, v Versions) table {
 	t := table{name: etcddir.BucketCluster}
 	t.add(etcddir.ClusterVersion, []byte(v.Cluster))
-	if s.Downgrade == "" {
-		return t, nil
+	if s.Downgrade != "" {
+		t.addJSON(etcddir.ClusterDowngrade, etcddir.Downgrade{Target: s.Downgrade, Enabled: true})
 	}
-	row, err := json.Marshal(etcddir.Downgrade{Target: s.Downgrade, Enabled: true})
-	if err != nil {
-		return table{}, fmt.Errorf("encode the downgrade: %w", err)
-	}
-	t.add(etcddir.ClusterDowngrade, row)
-	return t, nil
-}
-
-func memberTable(members []membership.Member) (table, error) {
-	t := table{name: etcddir.BucketMembers}
-	for _, m := range members {
-		row, err := json.Marshal(m)
-		if err != nil {
-			return table{}, fmt.Errorf("encode a member: %w", err)
-		}
-		t.add(strconv.FormatUint(uint64(m.ID), 16), row)
-	}
-	return t, nil
+	return t
 }
 
 func authTable(v *rbac.View) table {
@@ -135,18 +112,14 @@ func authTable(v *rbac.View) table {
 	return t
 }
 
-func userAndRoleTables(v *rbac.View) (users, roles table, err error) {
+func userAndRoleTables(v *rbac.View) (users, roles table) {
 	users.name, roles.name = etcddir.BucketAuthUsers, etcddir.BucketAuthRoles
 	for _, name := range v.Users() {
 		u, _ := v.User(name)
-		row, err := proto.Marshal(&authpb.User{
+		users.add(name, users.encode(&authpb.User{
 			Name: []byte(u.Name), Password: u.Hash, Roles: u.Roles,
 			Options: &authpb.UserAddOptions{NoPassword: u.NoPassword},
-		})
-		if err != nil {
-			return users, roles, fmt.Errorf("encode a user: %w", err)
-		}
-		users.add(name, row)
+		}))
 	}
 	for _, name := range v.Roles() {
 		r, _ := v.Role(name)
@@ -154,13 +127,9 @@ func userAndRoleTables(v *rbac.View) (users, roles table, err error) {
 		for _, p := range r.Permissions {
 			role.KeyPermission = append(role.KeyPermission, &authpb.Permission{PermType: state.PermissionType(p), Key: p.Key, RangeEnd: p.End})
 		}
-		row, err := proto.Marshal(role)
-		if err != nil {
-			return users, roles, fmt.Errorf("encode a role: %w", err)
-		}
-		roles.add(name, row)
+		roles.add(name, roles.encode(role))
 	}
-	return users, roles, nil
+	return users, roles
 }
 
 // leaseTable returns the leases. The remaining TTL is not written: an etcd without lease checkpoints, which is the

@@ -32,19 +32,11 @@ const (
 
 // Exists reports whether the directory contains a log. A directory that does not exist contains none.
 func Exists(fs vfs.FS, dir string) (bool, error) {
-	names, err := fs.List(dir)
-	if errors.Is(err, os.ErrNotExist) {
-		return false, nil
-	}
-	if err != nil {
+	found, err := list(fs, dir)
+	if err != nil && !errors.Is(err, os.ErrNotExist) {
 		return false, fmt.Errorf("check for a raft log: %w", err)
 	}
-	for _, name := range names {
-		if _, ok := parseNumber(name, "", segmentSuffix); ok {
-			return true, nil
-		}
-	}
-	return false, nil
+	return len(found.segments) > 0, nil
 }
 
 func segmentName(number uint64) string { return fmt.Sprintf("%016x%s", number, segmentSuffix) }

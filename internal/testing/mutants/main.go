@@ -13,6 +13,7 @@ import (
 	"os/signal"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"time"
 )
 
@@ -48,12 +49,7 @@ func check(ctx context.Context, pattern, recordFile string) (ok bool, err error)
 	if err != nil {
 		return false, err
 	}
-	var list []mutant
-	for _, m := range all {
-		if selected.MatchString(m.name) {
-			list = append(list, m)
-		}
-	}
+	list := slices.DeleteFunc(all, func(m mutant) bool { return !selected.MatchString(m.name) })
 	if len(list) == 0 {
 		return false, fmt.Errorf("no mutant matches %q", pattern)
 	}
