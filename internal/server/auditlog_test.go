@@ -18,6 +18,7 @@ import (
 // TestAuditLog makes requests over gRPC and HTTP while users are disabled and then enabled, and reads the audit log of the
 // stopped server.
 func TestAuditLog(t *testing.T) {
+	t.Parallel()
 	for _, transport := range []string{"keelson", "grpc-go"} {
 		t.Run(transport, func(t *testing.T) { testAuditLog(t, transport) })
 	}

@@ -18,6 +18,7 @@ import (
 // TestAuthorIsTheClient writes in each way that clients can write. The server calls itself for all but the first, and the
 // author is the client nevertheless, whatever the client claims.
 func TestAuthorIsTheClient(t *testing.T) {
+	t.Parallel()
 	s := startServer(t, vfs.NewMem())
 	url := "http://" + s.conn.Target()
 	send := func(method, path, body string) {

@@ -89,6 +89,7 @@ func checkAckedWrites(t *testing.T, w *replicaFixture, acked map[string]mvcc.Rev
 }
 
 func TestACrashLosesNothingAcknowledged(t *testing.T) {
+	t.Parallel()
 	seed := testseed.New(t)
 	rng := rand.New(rand.NewPCG(seed, 1))
 	fs := vfs.NewCrashableMem()
@@ -135,6 +136,7 @@ func TestACrashLosesNothingAcknowledged(t *testing.T) {
 // TestDiskErrorAtEveryOperation makes the n-th disk operation fail, for every n (in short mode, for every fifth), and
 // checks afterwards that all acknowledged writes exist.
 func TestDiskErrorAtEveryOperation(t *testing.T) {
+	t.Parallel()
 	step := 1
 	if testing.Short() {
 		step = 5

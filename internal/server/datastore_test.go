@@ -19,6 +19,7 @@ import (
 // TestServersAboveDatastore writes through one server and reads, watches and renews leases through the other. Then one of them loses
 // its data directory.
 func TestServersAboveDatastore(t *testing.T) {
+	t.Parallel()
 	flag := "--datastore=sqlite:" + filepath.Join(t.TempDir(), "log.db")
 	disk := vfs.NewMem()
 	a, b := startServer(t, disk, flag), startServer(t, vfs.NewMem(), flag)
@@ -88,6 +89,7 @@ func mustHaveLease(t *testing.T, name string, s *serverFixture, id int64) {
 
 // TestDataDirectoriesAreNotMixedUp starts a server on the directory of the other kind.
 func TestDataDirectoriesAreNotMixedUp(t *testing.T) {
+	t.Parallel()
 	flag := "--datastore=sqlite:" + filepath.Join(t.TempDir(), "log.db")
 	member, above := vfs.NewMem(), vfs.NewMem()
 	for _, s := range []*serverFixture{startServer(t, member), startServer(t, above, flag)} {
@@ -110,6 +112,7 @@ func TestDataDirectoriesAreNotMixedUp(t *testing.T) {
 
 // TestRestoredDatabase replaces the database by an older copy. A server that has applied later entries drops them, and keeps its ID.
 func TestRestoredDatabase(t *testing.T) {
+	t.Parallel()
 	file, disk := filepath.Join(t.TempDir(), "log.db"), vfs.NewMem()
 	flag := "--datastore=sqlite:" + file
 	var id uint64
@@ -140,6 +143,7 @@ func TestRestoredDatabase(t *testing.T) {
 // TestReplacedStateEndsItsAlarm removes the state of a server whose data was found to differ. The next start restores it from the
 // database.
 func TestReplacedStateEndsItsAlarm(t *testing.T) {
+	t.Parallel()
 	flag, disk := "--datastore=sqlite:"+filepath.Join(t.TempDir(), "log.db"), vfs.NewMem()
 	s := startServer(t, disk, flag)
 	raise := &pb.AlarmRequest{
@@ -169,6 +173,7 @@ func TestReplacedStateEndsItsAlarm(t *testing.T) {
 
 // TestCopiedDataDirectory gives a server another ID, as one gets whose data directory is a copy.
 func TestCopiedDataDirectory(t *testing.T) {
+	t.Parallel()
 	flag, disk := "--datastore=sqlite:"+filepath.Join(t.TempDir(), "log.db"), vfs.NewMem()
 	s := startServer(t, disk, flag)
 	id := s.data.machine.Members().LocalID()
@@ -200,6 +205,7 @@ func copyFile(t *testing.T, from, to string) {
 
 // TestOtherDatastore starts a server with another database than before. It keeps the old data aside.
 func TestOtherDatastore(t *testing.T) {
+	t.Parallel()
 	dir, disk := t.TempDir(), vfs.NewMem()
 	for _, file := range []string{"a.db", "b.db"} {
 		s := startServer(t, disk, "--datastore=sqlite:"+filepath.Join(dir, file))
@@ -227,6 +233,7 @@ func (r repair) Write(b []byte) (int, error) { return len(b), os.RemoveAll(strin
 
 // TestReopenDatastore opens a database that is not available at first. Only a server that has run before waits for it.
 func TestReopenDatastore(t *testing.T) {
+	t.Parallel()
 	file := filepath.Join(t.TempDir(), "log.db")
 	if err := os.Mkdir(file, 0o700); err != nil {
 		t.Fatal(err)

@@ -18,6 +18,7 @@ import (
 
 // TestDataIsEncrypted looks for a value in all files of a member, and starts it without the key.
 func TestDataIsEncrypted(t *testing.T) {
+	t.Parallel()
 	key := filepath.Join(t.TempDir(), "key")
 	if err := os.WriteFile(key, []byte(base64.StdEncoding.EncodeToString(make([]byte, 32))), 0o600); err != nil {
 		t.Fatal(err)

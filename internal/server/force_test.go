@@ -15,6 +15,7 @@ import (
 // TestForceNewClusterAppliesOnceToExistingData opens a data directory with --force-new-cluster. The flag must have no
 // effect on a new directory or after a restart in the same process. Otherwise it removes all other members.
 func TestForceNewClusterAppliesOnceToExistingData(t *testing.T) {
+	t.Parallel()
 	c, err := config.Parse([]string{"--data-dir", "d", "--name", "a", "--force-new-cluster", "--initial-advertise-peer-urls", "http://127.0.0.1:1",
 		"--initial-cluster", "a=http://127.0.0.1:1,b=http://127.0.0.1:2,c=http://127.0.0.1:3"}, nil, "keelson")
 	if err != nil {

@@ -11,6 +11,7 @@ import (
 
 // TestChangedPeerURLsArePublished restarts one member with the same, other and no peer URLs in its flags.
 func TestChangedPeerURLsArePublished(t *testing.T) {
+	t.Parallel()
 	const a, b, c, d, taken = "http://127.0.0.1:1001", "http://127.0.0.1:1002", "http://127.0.0.1:1003", "http://127.0.0.1:1004", "http://127.0.0.1:1005"
 	disk := vfs.NewMem()
 	flag := func(url string) []string { return []string{"--initial-advertise-peer-urls", url} }

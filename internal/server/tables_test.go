@@ -33,6 +33,7 @@ type tablesFixture struct {
 }
 
 func TestTablesInSQLite(t *testing.T) {
+	t.Parallel()
 	w := newSQLiteTables(t)
 	testTables(t, w)
 }
@@ -64,6 +65,7 @@ func newSQLiteTables(t *testing.T) *tablesFixture {
 }
 
 func TestTablesInPostgreSQL(t *testing.T) {
+	t.Parallel()
 	db := postgrestest.Start(t)
 	testTables(t, &tablesFixture{
 		t: t, flag: "--datastore=" + db.URL(), names: "relname FROM pg_class", hex: "encode(value_bytes, 'hex')", rng: newRand(t), since: 1,
@@ -117,6 +119,7 @@ func (w *tablesFixture) start(disk vfs.FS) *serverFixture {
 
 // TestTablesOfRestoredDatabase replaces the database by an older copy, beside a server whose state has later changes.
 func TestTablesOfRestoredDatabase(t *testing.T) {
+	t.Parallel()
 	w, disk := newSQLiteTables(t), vfs.NewMem()
 	file := strings.TrimPrefix(w.flag, "--datastore=sqlite:")
 	for _, restore := range []bool{false, false, true} {

@@ -43,6 +43,7 @@ func startTraceCollector(t *testing.T) (*traceCollector, string) {
 // TestTracesAreExported puts one key with a trace context and one without. At a sampling rate of 0, only the first must
 // be exported, with the client's trace ID and the configured names.
 func TestTracesAreExported(t *testing.T) {
+	t.Parallel()
 	o, address := startTraceCollector(t)
 	r := startServer(t, vfs.NewMem(), "--enable-distributed-tracing", "--distributed-tracing-address="+address,
 		"--distributed-tracing-service-name=keel", "--distributed-tracing-instance-id=n1")

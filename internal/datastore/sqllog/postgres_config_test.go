@@ -29,6 +29,7 @@ func as(url, user string) string { return strings.Replace(url, "postgres@", user
 
 // TestMessages has the mistakes that people make. No message contains a password.
 func TestMessages(t *testing.T) {
+	t.Parallel()
 	s := postgrestest.Start(t)
 	s.Exec(t, `CREATE ROLE app LOGIN PASSWORD 'sesame'; CREATE ROLE guest LOGIN; CREATE SCHEMA other; CREATE TABLE other.log (text text);
 		CREATE SCHEMA newer; CREATE TABLE newer.head AS SELECT 99::bigint AS version`)
@@ -67,6 +68,7 @@ func TestMessages(t *testing.T) {
 
 // TestLeastRights has a user who owns nothing but the schema, and another one with rights to the rows only.
 func TestLeastRights(t *testing.T) {
+	t.Parallel()
 	s := postgrestest.Start(t)
 	s.Exec(t, `CREATE ROLE app LOGIN; CREATE SCHEMA keelson AUTHORIZATION app; CREATE ROLE rows LOGIN;
 		REVOKE CREATE ON SCHEMA public FROM PUBLIC; ALTER ROLE app SET default_transaction_isolation = 'serializable'; ALTER ROLE app SET statement_timeout = '20s'`)
@@ -87,6 +89,7 @@ func TestLeastRights(t *testing.T) {
 
 // TestSettings warns of settings that can lose data, and refuses servers that cannot keep the log.
 func TestSettings(t *testing.T) {
+	t.Parallel()
 	s := postgrestest.Start(t, "full_page_writes=off")
 	standby := s.Standby(t, "b")
 	var logged bytes.Buffer

@@ -40,6 +40,7 @@ func openSeveral(t *testing.T, url string, n int) []Log {
 
 // TestLostConnections closes connections of several writers at random moments, or loses an answer.
 func TestLostConnections(t *testing.T) {
+	t.Parallel()
 	s := postgrestest.Start(t)
 	batches, faults := 150, 40
 	if testing.Short() {
@@ -62,6 +63,7 @@ func TestLostConnections(t *testing.T) {
 
 // TestTablesAfterLostAnswer loses the answer to a transaction that writes to the tables. It is not written twice.
 func TestTablesAfterLostAnswer(t *testing.T) {
+	t.Parallel()
 	s := postgrestest.Start(t)
 	p := startProxy(t, s)
 	l := openImpatient(t, p.url())
@@ -87,6 +89,7 @@ func TestTablesAfterLostAnswer(t *testing.T) {
 
 // TestCrashes kills and restarts the server while several servers write.
 func TestCrashes(t *testing.T) {
+	t.Parallel()
 	s := postgrestest.Start(t)
 	w := startWriters(t, openSeveral(t, s.URL(), 3), 100)
 	for range 3 {
@@ -101,6 +104,7 @@ func TestCrashes(t *testing.T) {
 
 // TestFrozenWriter stops a server while it sends a large batch. The others can write.
 func TestFrozenWriter(t *testing.T) {
+	t.Parallel()
 	s := postgrestest.Start(t)
 	p := startProxy(t, s)
 	frozen, other := openImpatient(t, p.url()), openImpatient(t, s.URL())
@@ -128,6 +132,7 @@ func TestFrozenWriter(t *testing.T) {
 
 // TestLastingReason ends all connections and allows no new ones. The first reason alone would not help.
 func TestLastingReason(t *testing.T) {
+	t.Parallel()
 	s := postgrestest.Start(t)
 	s.Exec(t, "CREATE ROLE app LOGIN; CREATE SCHEMA keelson AUTHORIZATION app")
 	l := openImpatient(t, as(s.URL(), "app"))
@@ -168,6 +173,7 @@ func hosts(servers ...*postgrestest.Server) string {
 
 // TestFailover freezes the primary under load, and promotes its synchronous standby. Then the former primary comes back.
 func TestFailover(t *testing.T) {
+	t.Parallel()
 	primary := postgrestest.Start(t)
 	standby := primary.Standby(t, "b")
 	primary.Exec(t, "ALTER SYSTEM SET synchronous_standby_names = 'b'")
@@ -235,6 +241,7 @@ func TestFailover(t *testing.T) {
 
 // TestCancelledCommit cancels a commit that waits for the standby: PostgreSQL then reports success, with a warning.
 func TestCancelledCommit(t *testing.T) {
+	t.Parallel()
 	primary := postgrestest.Start(t)
 	standby := primary.Standby(t, "b")
 	primary.Exec(t, "ALTER SYSTEM SET synchronous_standby_names = 'b'")

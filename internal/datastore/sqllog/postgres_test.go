@@ -28,6 +28,7 @@ func (s postgresSchema) query(t *testing.T, sql string) string {
 }
 
 func TestPostgres(t *testing.T) {
+	t.Parallel()
 	server := postgrestest.Start(t)
 	var schemas atomic.Int32
 	testLogs(t, func(*testing.T) testDatabase { return postgresSchema{server, fmt.Sprint("s", schemas.Add(1))} })
@@ -35,6 +36,7 @@ func TestPostgres(t *testing.T) {
 
 // TestClockIsCorrected sets the clock of this machine while it leads and while it does not.
 func TestClockIsCorrected(t *testing.T) {
+	t.Parallel()
 	s := postgrestest.Start(t)
 	for id := range uint64(2) {
 		l := openImpatient(t, s.URL())

@@ -58,6 +58,7 @@ func (f syncedFile) SharedMemory() vfs.SharedMemory {
 
 // TestSQLitePowerFailure cuts the power after appends, before SQLite writes a checkpoint.
 func TestSQLitePowerFailure(t *testing.T) {
+	t.Parallel()
 	fs := &syncedFiles{VFSFilename: vfs.Find("os").(vfs.VFSFilename), synced: map[string][]byte{}}
 	vfs.Register(t.Name(), fs)
 	defer vfs.Unregister(t.Name())

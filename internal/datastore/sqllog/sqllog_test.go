@@ -66,6 +66,7 @@ func (f sqliteFile) query(t *testing.T, sql string) string {
 }
 
 func TestSQLite(t *testing.T) {
+	t.Parallel()
 	testLogs(t, func(t *testing.T) testDatabase { return sqliteFile(filepath.Join(t.TempDir(), "new", "log.db")) })
 }
 
@@ -430,6 +431,7 @@ func testFirstStart(t *testing.T, db testDatabase) {
 
 // TestFirstStartsOnFiles repeats the first start of several servers, because SQLite refuses only some of them.
 func TestFirstStartsOnFiles(t *testing.T) {
+	t.Parallel()
 	for range 40 {
 		testFirstStart(t, sqliteFile(filepath.Join(t.TempDir(), "log.db")))
 	}

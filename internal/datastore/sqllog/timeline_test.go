@@ -17,6 +17,7 @@ func createEmpty(t *testing.T, name string) func(blob.Store) error {
 }
 
 func TestTimeline(t *testing.T) {
+	t.Parallel()
 	t.Run("SQLite", func(t *testing.T) { testTimeline(t, sqliteFile(filepath.Join(t.TempDir(), "log.db"))) })
 	t.Run("PostgreSQL", func(t *testing.T) { testTimeline(t, postgresSchema{postgrestest.Start(t), "keelson"}) })
 }

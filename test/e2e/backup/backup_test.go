@@ -24,10 +24,11 @@ var bucket = flag.Bool("bucket", false, "also test with a bucket of SeaweedFS, w
 // timeout is the timeout of one command, and of the backup to catch up.
 const timeout = time.Minute
 
-func TestMain(m *testing.M) { harness.Main(m, 2) }
+func TestMain(m *testing.M) { harness.Main(m, 4) }
 
 // TestDirectory backs a cluster up into a directory. Both the backup and the data directories are encrypted.
 func TestDirectory(t *testing.T) {
+	t.Parallel()
 	key := filepath.Join(t.TempDir(), "key")
 	if err := os.WriteFile(key, []byte(base64.StdEncoding.EncodeToString(make([]byte, 32))), 0o600); err != nil {
 		t.Fatal(err)

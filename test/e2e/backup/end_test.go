@@ -11,6 +11,7 @@ import (
 
 // TestTimeAfterTheEnd restores the moment after a member was killed. A warning or an error must say that the backup ends before it.
 func TestTimeAfterTheEnd(t *testing.T) {
+	t.Parallel()
 	url := "file://" + filepath.ToSlash(t.TempDir())
 	startBackup(t, url).Kill9(t)
 	r := harness.Run(t, timeout, t.TempDir(), nil, harness.Programs(t).Server, "restore", "--from", url, "--data-dir", "restored",

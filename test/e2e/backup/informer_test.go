@@ -155,6 +155,7 @@ func writePods(t *testing.T, client *clientv3.Client, round string) (revision in
 // TestInformersSurviveRestores restores a prefix of a running cluster, which informers see as changes. Then it restores the whole
 // cluster to a moment before its last writes, and the informers must see that those writes are gone.
 func TestInformersSurviveRestores(t *testing.T) {
+	t.Parallel()
 	url := "file://" + filepath.ToSlash(t.TempDir())
 	c := harness.StartCluster(t, harness.ClusterConfig{Args: append(harness.FastElectionFlags(), "--backup="+url)})
 	client := c.Client(t)

@@ -28,7 +28,10 @@ func writeKeys(t *testing.T, path string, keys ...string) {
 	}
 }
 
-func TestKeyChange(t *testing.T) { testKeyChange(t, "file://"+filepath.ToSlash(t.TempDir()), nil) }
+func TestKeyChange(t *testing.T) {
+	t.Parallel()
+	testKeyChange(t, "file://"+filepath.ToSlash(t.TempDir()), nil)
+}
 
 // testKeyChange changes the key of an encrypted backup while the cluster writes it. Both keys together restore everything, and the new one
 // is sufficient as soon as the objects from before the change are gone.

@@ -14,6 +14,7 @@ import (
 // TestEveryMomentUnderLoad writes so much that the member flushes its state and truncates its log several times, between two objects of the
 // backup. Nothing may be missing.
 func TestEveryMomentUnderLoad(t *testing.T) {
+	t.Parallel()
 	url := "file://" + filepath.ToSlash(t.TempDir())
 	n := startBackup(t, url)
 	client, ctx := n.Client(t), harness.CtxFor(t, 2*timeout)

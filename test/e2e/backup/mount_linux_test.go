@@ -20,6 +20,7 @@ import (
 
 // TestUnmountedDirectory unmounts the file system of the backup under a running server, restarts the server, and mounts it again.
 func TestUnmountedDirectory(t *testing.T) {
+	t.Parallel()
 	share, point := t.TempDir(), t.TempDir()
 	mount := func() error { return syscall.Mount(share, point, "", syscall.MS_BIND, "") }
 	unmount := func() error { return syscall.Unmount(point, syscall.MNT_DETACH) }
@@ -109,6 +110,7 @@ func (n shareNode) Fsync(context.Context, fs.FileHandle, uint32) syscall.Errno {
 }
 
 func TestDirectoryWithoutHardLinks(t *testing.T) {
+	t.Parallel()
 	point, root := t.TempDir(), &fs.LoopbackRoot{Path: t.TempDir()}
 	root.RootNode = &shareNode{&fs.LoopbackNode{RootData: root}}
 	server, err := fs.Mount(point, root.RootNode, &fs.Options{MountOptions: fuse.MountOptions{DirectMountStrict: true}})

@@ -111,6 +111,7 @@ func (s *restoreSource) must(t *testing.T, line string) string {
 // TestRestoreOptionPairs combines each two options of "keelson restore". A pair that a kind of restore accepts must reach the right
 // revision there, from an encrypted backup if it has a key. Any other pair must be refused.
 func TestRestoreOptionPairs(t *testing.T) {
+	t.Parallel()
 	keyFile := filepath.Join(t.TempDir(), "key")
 	writeKeys(t, keyFile, "a")
 	key, options := "file://"+filepath.ToSlash(keyFile), restoreOptions()

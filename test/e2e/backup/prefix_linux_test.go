@@ -45,6 +45,7 @@ const deletedKeys = 300
 // TestPrefixIsBack deletes a prefix by mistake while another client writes. The owner, who has no permission for other keys,
 // restores it in the running cluster. A key that is written before the confirmation is kept.
 func TestPrefixIsBack(t *testing.T) {
+	t.Parallel()
 	url, pki, scratch := "file://"+filepath.ToSlash(t.TempDir()), harness.NewPKI(t), t.TempDir()
 	n := harness.Start(t, harness.Options{Args: []string{"--backup=" + url, "--max-txn-ops=50"}, PKI: pki})
 	ctx := harness.CtxFor(t, 2*timeout)

@@ -17,6 +17,7 @@ import (
 // TestPrefixAtAnyRevision writes and compacts random history of two prefixes. Then it restores one of them to random revisions, one
 // after the other, while the other prefix must stay as it is.
 func TestPrefixAtAnyRevision(t *testing.T) {
+	t.Parallel()
 	url := "file://" + filepath.ToSlash(t.TempDir())
 	n := startBackup(t, url)
 	client, ctx, rng := n.Client(t), harness.CtxFor(t, 2*timeout), rand.New(rand.NewPCG(1, 1))
@@ -74,6 +75,7 @@ func startBackup(t *testing.T, url string) *harness.Node {
 
 // TestPrefixTwice repeats a restore that deletes a key. The second run must not take the first one for the mistake.
 func TestPrefixTwice(t *testing.T) {
+	t.Parallel()
 	url := "file://" + filepath.ToSlash(t.TempDir())
 	n := startBackup(t, url)
 	client, ctx := n.Client(t), harness.CtxFor(t, 2*timeout)

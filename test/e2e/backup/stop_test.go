@@ -9,6 +9,7 @@ import (
 
 // TestStoppedClusterIsInTheBackup stops the only member right after a write.
 func TestStoppedClusterIsInTheBackup(t *testing.T) {
+	t.Parallel()
 	url := "file://" + filepath.ToSlash(t.TempDir())
 	n := startBackup(t, url)
 	if _, err := n.Client(t).Put(harness.Ctx(t), "key", "last"); err != nil {

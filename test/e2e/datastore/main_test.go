@@ -10,4 +10,4 @@ import (
 	"github.com/keelson-db/keelson/test/harness"
 )
 
-func TestMain(m *testing.M) { harness.Main(m, 2) }
+func TestMain(m *testing.M) { harness.Main(m, 3) }
