@@ -22,6 +22,8 @@ type Printer struct {
 	FS   vfs.FS
 	W    io.Writer
 	Full bool // print keys and values completely
+
+	err error // of the first write that has failed
 }
 
 // checkExists returns an error that wraps ErrNoData if the directory does not exist.
@@ -36,11 +38,14 @@ func (p *Printer) checkExists(dir, what string) error {
 	return nil
 }
 
-func (p *Printer) printf(format string, args ...any) error {
-	if _, err := fmt.Fprintf(p.W, format, args...); err != nil {
-		return fmt.Errorf("print: %w", err)
+// printf prints unless an earlier write has failed.
+func (p *Printer) printf(format string, args ...any) {
+	if p.err != nil {
+		return
 	}
-	return nil
+	if _, err := fmt.Fprintf(p.W, format, args...); err != nil {
+		p.err = fmt.Errorf("print: %w", err)
+	}
 }
 
 // formatTime formats milliseconds since 1970.

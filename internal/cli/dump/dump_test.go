@@ -3,6 +3,7 @@ package dump
 import (
 	"bytes"
 	"errors"
+	"io"
 	"regexp"
 	"strings"
 	"testing"
@@ -210,5 +211,20 @@ func TestDumpWithoutData(t *testing.T) {
 	names, err := fs.List("")
 	if err != nil || len(names) != 0 {
 		t.Errorf("a dump wrote %v, %v", names, err)
+	}
+}
+
+func TestDumpReportsAFailedOutput(t *testing.T) {
+	fs := vfs.NewMem()
+	writeLog(t, fs)
+	if err := writeState(t, fs).Close(); err != nil {
+		t.Fatal(err)
+	}
+	in, out := io.Pipe()
+	in.CloseWithError(io.ErrShortWrite)
+	for what, err := range map[string]error{"log": (&Printer{FS: fs, W: out}).Log("d/log"), "state": (&Printer{FS: fs, W: out}).State("d/state")} {
+		if !errors.Is(err, io.ErrShortWrite) {
+			t.Errorf("%s: %v", what, err)
+		}
 	}
 }

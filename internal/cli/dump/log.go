@@ -24,17 +24,13 @@ func (p *Printer) Log(dir string) error {
 	return raftlog.Dump(p.FS, dir, func(r raftlog.RecordInfo) error {
 		if r.File != file {
 			file = r.File
-			if err := p.printf("log segment %s\n", file); err != nil {
-				return err
-			}
+			p.printf("log segment %s\n", file)
 		}
-		if err := p.printf("%10d  %s\n", r.Offset, recordLine(r)); err != nil {
-			return err
+		p.printf("%10d  %s\n", r.Offset, recordLine(r))
+		if r.Kind == raftlog.KindEntry {
+			p.entry(r)
 		}
-		if r.Kind != raftlog.KindEntry {
-			return nil
-		}
-		return p.entry(r)
+		return p.err
 	})
 }
 
@@ -69,31 +65,25 @@ func entryType(t raftpb.EntryType) string {
 }
 
 // entry prints the commands of an entry. For a command that cannot be decoded it prints the error.
-func (p *Printer) entry(r raftlog.RecordInfo) error {
+func (p *Printer) entry(r raftlog.RecordInfo) {
 	if r.EntryType != raftpb.EntryNormal {
-		return p.printf("%14s%s\n", "", p.changeLine(r))
+		p.printf("%14s%s\n", "", p.changeLine(r))
+		return
 	}
-	at, _, err := command.SplitHeader(r.Data)
-	if err == nil && at != 0 {
-		if err := p.printf("%14sproposed at %s\n", "", formatTime(at)); err != nil {
-			return err
-		}
+	if at, _, err := command.SplitHeader(r.Data); err == nil && at != 0 {
+		p.printf("%14sproposed at %s\n", "", formatTime(at))
 	}
-	var failed error
-	err = command.Split(r.Data, func(e command.Encoded) bool {
-		line := ""
+	err := command.Split(r.Data, func(e command.Encoded) bool {
 		if op, err := e.Decode(); err != nil {
-			line = err.Error()
+			p.printf("%14s%016x %v\n", "", e.ID, err)
 		} else {
-			line = p.commandLine(op)
+			p.printf("%14s%016x %s\n", "", e.ID, p.commandLine(op))
 		}
-		failed = p.printf("%14s%016x %s\n", "", e.ID, line)
-		return failed == nil
+		return p.err == nil
 	})
-	if failed == nil && err != nil {
-		failed = p.printf("%14s%v\n", "", err)
+	if err != nil {
+		p.printf("%14s%v\n", "", err)
 	}
-	return failed
 }
 
 // changeLine describes a membership change.

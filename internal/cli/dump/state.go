@@ -30,8 +30,11 @@ func (p *Printer) State(dir string) error {
 	if err != nil {
 		return fmt.Errorf("dump state: %w", err)
 	}
-	err = errors.Join(p.meta(e), p.members(e), p.leases(e), p.revisions(e), p.records(e))
-	return errors.Join(err, e.Close())
+	err = p.meta(e)
+	p.members(e)
+	p.leases(e)
+	err = errors.Join(err, p.revisions(e), p.records(e))
+	return errors.Join(err, p.err, e.Close())
 }
 
 // table prints the heading of a table and one line per row. If line returns "", the row is printed as bytes.
@@ -40,15 +43,15 @@ func (p *Printer) table(e *storage.Engine, heading string, first byte, line func
 	if err != nil {
 		return fmt.Errorf("dump state: %w", err)
 	}
-	err = p.printf("%s\n", heading)
-	for ok := it.First(); ok && err == nil; ok = it.Next() {
+	p.printf("%s\n", heading)
+	for ok := it.First(); ok && p.err == nil; ok = it.Next() {
 		text := line(it.Key(), it.Value())
 		if text == "" {
 			text = fmt.Sprintf("unreadable row %x = %x", it.Key(), it.Value())
 		}
-		err = p.printf("  %s\n", text)
+		p.printf("  %s\n", text)
 	}
-	return errors.Join(err, it.Close())
+	return it.Close()
 }
 
 func (p *Printer) meta(e *storage.Engine) error {
@@ -79,48 +82,40 @@ func (p *Printer) meta(e *storage.Engine) error {
 	})
 }
 
-func (p *Printer) members(e *storage.Engine) error {
+func (p *Printer) members(e *storage.Engine) {
+	p.printf("members\n")
 	t, err := membership.Open(e)
 	if err != nil {
-		return p.printf("members\n  %v\n", err)
-	}
-	if err := p.printf("members\n"); err != nil {
-		return err
+		p.printf("  %v\n", err)
+		return
 	}
 	for _, m := range t.List() {
 		learner := ""
 		if m.Learner {
 			learner = ", learner"
 		}
-		err := p.printf("  %x %q, peers at %s, clients at %s%s\n", uint64(m.ID), m.Name,
+		p.printf("  %x %q, peers at %s, clients at %s%s\n", uint64(m.ID), m.Name,
 			strings.Join(m.PeerURLs, ","), strings.Join(m.ClientURLs, ","), learner)
-		if err != nil {
-			return err
-		}
 	}
-	return nil
 }
 
-func (p *Printer) leases(e *storage.Engine) error {
+func (p *Printer) leases(e *storage.Engine) {
+	p.printf("leases\n")
 	t, err := lease.Open(e)
 	if err != nil {
-		return p.printf("leases\n  %v\n", err)
-	}
-	if err := p.printf("leases\n"); err != nil {
-		return err
+		p.printf("  %v\n", err)
+		return
 	}
 	for _, l := range t.List() {
-		if err := p.printf("  %x granted %d s, recorded %d s\n", uint64(l.ID), l.TTL, l.Remaining); err != nil {
-			return err
-		}
+		p.printf("  %x granted %d s, recorded %d s\n", uint64(l.ID), l.TTL, l.Remaining)
 	}
-	return nil
 }
 
 func (p *Printer) revisions(e *storage.Engine) error {
 	authors, err := state.OpenAuthors(e)
 	if err != nil {
-		return p.printf("authors\n  %v\n", err)
+		p.printf("authors\n  %v\n", err)
+		return nil
 	}
 	table := storage.AppendRevisionKey(nil, 0, 0)[0]
 	return p.table(e, "revisions", table, func(key, value []byte) string {
