@@ -92,14 +92,10 @@ func buildAll() (Binaries, error) {
 	// of what clients observe depends on the version of gRPC.
 	released := filepath.Join(root, "pins", "etcd")
 	b := Binaries{Etcd: filepath.Join(bin, "etcd"), Etcdctl: filepath.Join(bin, "etcdctl"), Etcdutl: filepath.Join(bin, "etcdutl")}
-	if err := goBuild(released, b.Etcd, "go.etcd.io/etcd/server/v3"); err != nil {
-		return Binaries{}, err
-	}
-	if err := goBuild(released, b.Etcdctl, "go.etcd.io/etcd/etcdctl/v3"); err != nil {
-		return Binaries{}, err
-	}
-	if err := goBuild(released, b.Etcdutl, "go.etcd.io/etcd/etcdutl/v3"); err != nil {
-		return Binaries{}, err
+	for out, module := range map[string]string{b.Etcd: "server", b.Etcdctl: "etcdctl", b.Etcdutl: "etcdutl"} {
+		if err := buildPinned(released, out, "go.etcd.io/etcd/"+module+"/v3"); err != nil {
+			return Binaries{}, err
+		}
 	}
 	b.Server = b.Etcd
 	if ready := os.Getenv(binaryEnv); ready != "" {
@@ -140,10 +136,22 @@ func buildModule(t testing.TB, name, pkg string) string {
 	}
 	defer unlock()
 	out := filepath.Join(bin, name)
-	if err := goBuild(filepath.Join(root, "pins", name), out, pkg); err != nil {
+	if err := buildPinned(filepath.Join(root, "pins", name), out, pkg); err != nil {
 		t.Fatal(err)
 	}
 	return out
+}
+
+// buildPinned builds a program whose source the go.mod in dir pins, unless the binary is newer than that file.
+func buildPinned(dir, out, pkg string) error {
+	pins, err := os.Stat(filepath.Join(dir, "go.mod"))
+	if err != nil {
+		return err
+	}
+	if built, err := os.Stat(out); err == nil && built.ModTime().After(pins.ModTime()) {
+		return nil
+	}
+	return goBuild(dir, out, pkg)
 }
 
 // goBuild builds one main package without cgo, as in a release, with additional flags of go build.
