@@ -162,13 +162,12 @@ func (l *sqliteLog) Append(ctx context.Context, b Batch) (Position, error) {
 		p.Index, p.Term = uint64(h.last)+1, uint64(h.term)
 		return l.writer.insert(Entry{Position: p, Type: b.Type, Data: b.Data})
 	})
+	if err == nil || errors.Is(err, ErrTermChanged) {
+		l.known.resolve(b.Sequence)
+	}
 	if err != nil {
-		if errors.Is(err, ErrTermChanged) {
-			l.known.resolve(b.Sequence)
-		}
 		return Position{}, fmt.Errorf("append to %s: %w", l.file, err)
 	}
-	l.known.resolve(b.Sequence)
 	l.known.saw(int64(p.Index))
 	return p, nil
 }

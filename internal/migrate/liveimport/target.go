@@ -55,11 +55,7 @@ func (t *Target) Close() (err error) {
 }
 
 // revision returns the newest revision of the keys.
-func (t *Target) revision() int64 {
-	v := t.machine.KV().View()
-	defer v.Close()
-	return int64(v.Rev())
-}
+func (t *Target) revision() int64 { return int64(t.machine.KV().Stats().Rev) }
 
 // apply appends commands to the log as the member's own and applies them. They are durable when it returns.
 func (t *Target) apply(ops ...command.Op) error {

@@ -67,11 +67,7 @@ func (s *syncer) verify(ctx context.Context) (r Result, same bool, err error) {
 }
 
 // compacted returns the revision up to which the history is compacted.
-func compacted(s *mvcc.Store) int64 {
-	v := s.View()
-	defer v.Close()
-	return int64(v.CompactRev())
-}
+func compacted(s *mvcc.Store) int64 { return int64(s.Stats().CompactRev) }
 
 // hash asks one server for the hash of its keys. It retries while the server does not have the revision yet.
 func (s *syncer) hash(ctx context.Context, rev int64) (*clientv3.HashKVResponse, error) {

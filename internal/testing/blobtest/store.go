@@ -3,7 +3,6 @@
 package blobtest
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -67,12 +66,7 @@ func TestStore(t *testing.T, s blob.Store) {
 			t.Errorf("list %q after %q: %v, %v; want %v", c.prefix, c.after, names, err, c.want)
 		}
 	}
-	r, err := s.Open(ctx, "a/1")
-	if err != nil {
-		t.Fatal(err)
-	}
-	content, err := io.ReadAll(r)
-	if string(content) != "of a/1" || err != nil || r.Close() != nil {
+	if content, err := read(t, s, "a/1"); content != "of a/1" || err != nil {
 		t.Errorf("%q, %v", content, err)
 	}
 	for range 2 {
@@ -102,20 +96,11 @@ func testLargeObject(t *testing.T, s blob.Store) {
 	rng := rand.NewChaCha8([32]byte{})
 	_, _ = rng.Read(content) // it never fails
 	for i, want := range []error{nil, blob.ErrExists} {
-		err := s.Create(t.Context(), "large", func(w io.Writer) error {
-			_, err := w.Write(content)
-			return err
-		})
-		if !errors.Is(err, want) {
+		if err := create(t, s, "large", string(content)); !errors.Is(err, want) {
 			t.Fatalf("create %d of a large object: %v", i+1, err)
 		}
 	}
-	r, err := s.Open(t.Context(), "large")
-	if err != nil {
-		t.Fatal(err)
-	}
-	stored, err := io.ReadAll(r)
-	if !bytes.Equal(stored, content) || err != nil || r.Close() != nil {
+	if stored, err := read(t, s, "large"); stored != string(content) || err != nil {
 		t.Errorf("%d bytes of %d, %v", len(stored), len(content), err)
 	}
 	if err := s.Remove(t.Context(), "large"); err != nil {
