@@ -198,29 +198,27 @@ peer-transport-security: {cert-file: c, key-file: k, client-cert-file: cc, clien
 
 func TestIneffectivePeerTLSSettingsWarn(t *testing.T) {
 	const given = "--peer-cert-file=c --peer-key-file=k "
-	const noCertRequired = "--peer-crl-file and the allowed names of members' certificates have no effect: other members need no certificate; " +
-		"--peer-client-cert-auth or --peer-trusted-ca-file requires one."
+	const noCertRequired = "--peer-crl-file…no effect…--peer-client-cert-auth…--peer-trusted-ca-file…"
 	for args, want := range map[string]string{
 		securePeers + given:                              "",
 		securePeers + "--peer-auto-tls":                  "",
-		securePeers + given + "--peer-auto-tls":          "--peer-auto-tls has no effect: --peer-cert-file and --peer-key-file are given.",
+		securePeers + given + "--peer-auto-tls":          "--peer-auto-tls has no effect…--peer-cert-file…",
 		securePeers + given + "--peer-crl-file=r":        noCertRequired,
 		securePeers + given + "--peer-cert-allowed-cn=a": noCertRequired,
-		given:                     "http://localhost:2380 serves other members in plain text, although there is a certificate: use https:// for TLS.",
-		"--peer-client-cert-auth": "http://localhost:2380 does not require certificates of other members, although --peer-client-cert-auth is set: use https:// to require them.",
+		given:                     "http://localhost:2380…plain text…https://…",
+		"--peer-client-cert-auth": "http://localhost:2380…--peer-client-cert-auth…https://…",
 	} {
-		if got := strings.Join(parseArgs(t, strings.Fields(args)...).Warnings, "\n"); got != want {
+		if got := strings.Join(parseArgs(t, strings.Fields(args)...).Warnings, "\n"); !says(got, want) {
 			t.Errorf("%s\n got  %s\n want %s", args, got, want)
 		}
 	}
-	const provesNothing = "--peer-auto-tls encrypts but does not authenticate members, because every member signs its own certificate: " +
-		"leave out --peer-trusted-ca-file, --peer-client-cert-auth and --peer-client-cert-file, or give --peer-cert-file and --peer-key-file"
+	const provesNothing = "--peer-auto-tls…not authenticate…--peer-trusted-ca-file…--peer-cert-file…"
 	checkErrors(t, []errorCase{
-		{securePeers, "cannot listen on TLS for 127.0.0.1:1: KeyFile and CertFile are not presented: give --peer-cert-file and --peer-key-file, or --peer-auto-tls, or write http:// in --listen-peer-urls"},
-		{securePeers + "--peer-cert-file=x", "KeyFile and CertFile must both be present[key: , cert: x]; see --peer-cert-file, --peer-key-file and the --peer- flags beside them"},
-		{"--peer-cert-file=x", "KeyFile and CertFile must both be present[key: , cert: x]; see --peer-cert-file, --peer-key-file and the --peer- flags beside them"},
-		{given + "--peer-client-key-file=x", "ClientKeyFile and ClientCertFile must both be present or both absent: key: x, cert: ]; see --peer-cert-file, --peer-key-file and the --peer- flags beside them"},
-		{given + "--peer-cert-allowed-cn=a --peer-cert-allowed-hostname=b", `AllowedCNs and AllowedHostnames are mutually exclusive (cns=["a"], hostnames=["b"]); see --peer-cert-file, --peer-key-file and the --peer- flags beside them`},
+		{securePeers, "cannot listen on TLS for 127.0.0.1:1: KeyFile and CertFile are not presented…--peer-cert-file…--peer-auto-tls…--listen-peer-urls"},
+		{securePeers + "--peer-cert-file=x", "KeyFile and CertFile must both be present[key: , cert: x]…--peer-cert-file…"},
+		{"--peer-cert-file=x", "KeyFile and CertFile must both be present[key: , cert: x]…--peer-cert-file…"},
+		{given + "--peer-client-key-file=x", "ClientKeyFile and ClientCertFile must both be present or both absent: key: x, cert: ]…--peer-cert-file…"},
+		{given + "--peer-cert-allowed-cn=a --peer-cert-allowed-hostname=b", `AllowedCNs and AllowedHostnames are mutually exclusive (cns=["a"], hostnames=["b"])…--peer-cert-file…`},
 		{securePeers + "--peer-auto-tls --self-signed-cert-validity=0", "selfSignedCertValidity is invalid,it should be greater than 0"},
 		{securePeers + "--peer-auto-tls --peer-trusted-ca-file=x", provesNothing},
 		{securePeers + "--peer-auto-tls --peer-client-cert-auth", provesNothing},

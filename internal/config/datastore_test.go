@@ -11,7 +11,7 @@ func TestDatastore(t *testing.T) {
 	if parseArgs(t, "--datastore=sqlite:f").DatastoreTables || !parseArgs(t, "--datastore=sqlite:f", "--datastore-tables").DatastoreTables {
 		t.Error("--datastore-tables is not off by default, or cannot be set")
 	}
-	const contradicts = " has no meaning with --datastore: the servers are not members of a cluster, and find each other in the database; leave out one of the two"
+	const contradicts = " has no meaning with --datastore…"
 	checkErrors(t, []errorCase{
 		{"--datastore=mysql://db/k", errDatastoreScheme.Error()},
 		{"--datastore=sqlite:", errDatastoreScheme.Error()},

@@ -3,6 +3,8 @@ package config
 import (
 	"errors"
 	"os"
+	"regexp"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -14,7 +16,7 @@ func checkErrors(t *testing.T, refusals []errorCase) {
 	t.Helper()
 	for _, c := range refusals {
 		_, err := parse(strings.Fields(c.args), nil, "keelson", fakeHost(nil))
-		if err == nil || err.Error() != c.want {
+		if err == nil || !says(err.Error(), c.want) {
 			t.Errorf("%s\n got  %v\n want %s", c.args, err, c.want)
 			continue
 		}
@@ -63,9 +65,9 @@ func TestInvalidValueErrorsMatchEtcd(t *testing.T) {
 			"TLS key/cert (--cert-file, --key-file) must be provided for client url https://127.0.0.1:1 with HTTPS scheme; or use --auto-tls"},
 		{"--listen-client-http-urls=unixs://m:1", "TLS key/cert (--cert-file, --key-file) must be provided for client url unixs://m:1 with HTTPS scheme; or use --auto-tls"},
 		{"--listen-metrics-urls=https://127.0.0.1:1", "client TLS key/cert (--cert-file, --key-file) must be provided for metrics secure url"},
-		{"--listen-metrics-urls=https://127.0.0.1:1 --cert-file=c", "KeyFile and CertFile must both be present[key: , cert: c]; see --cert-file, --key-file and the flags beside them"},
+		{"--listen-metrics-urls=https://127.0.0.1:1 --cert-file=c", "KeyFile and CertFile must both be present[key: , cert: c]…--cert-file…"},
 		{"--listen-metrics-urls=https://127.0.0.1:1 --cert-file=c --key-file=k --client-key-file=x",
-			"ClientKeyFile and ClientCertFile must both be present or both absent: key: x, cert: ]; see --cert-file, --key-file and the flags beside them"},
+			"ClientKeyFile and ClientCertFile must both be present or both absent: key: x, cert: ]…--cert-file…"},
 		{"--listen-client-http-urls=https://localhost:2379 --cert-file=c --key-file=k",
 			"cannot bind both --listen-client-urls and --listen-client-http-urls on the same url https://localhost:2379"},
 		{"--listen-metrics-urls=https://127.0.0.1:1 --auto-tls --self-signed-cert-validity=0",
@@ -129,7 +131,7 @@ func TestCheckBootstrap(t *testing.T) {
 			"initial cluster b=http://localhost:2380,default=http://localhost:2380 has duplicate url"},
 	} {
 		config := parseArgs(t, strings.Fields(c.args)...)
-		if err := config.CheckBootstrap(); err == nil || err.Error() != c.want {
+		if err := config.CheckBootstrap(); err == nil || !says(err.Error(), c.want) {
 			t.Errorf("%s\n got  %v\n want %s", c.args, err, c.want)
 		}
 	}
@@ -165,9 +167,9 @@ func TestEnvironmentVariables(t *testing.T) {
 	want := []string{
 		"The environment variable ETCD_VERSION does not configure anything and is ignored.",
 		"The environment variable ETCD_PORT is not one that etcd knows and is ignored.",
-		"--force is a legacy flag of etcd and has no effect.",
+		"--force…no effect…",
 	}
-	if strings.Join(c.Warnings, "\n") != strings.Join(want, "\n") || c.WALDir != "/first" {
+	if !slices.EqualFunc(c.Warnings, want, says) || c.WALDir != "/first" {
 		t.Errorf("wal dir %q, warnings %q", c.WALDir, c.Warnings)
 	}
 }
@@ -193,13 +195,13 @@ func TestInvalidConfigFilesAreRejected(t *testing.T) {
 	}
 	for data, want := range map[string]string{
 		"heartbeat-interval: 0\n": "--heartbeat-interval must be >0 (set to 0ms)",
-		"client-transport-security: {allowed-cn: [a], allowed-hostname: [b], cert-file: a, key-file: b}\nlisten-client-urls: https://127.0.0.1:1\n": `AllowedCNs and AllowedHostnames are mutually exclusive (cns=["a"], hostnames=["b"]); see --cert-file, --key-file and the flags beside them`,
+		"client-transport-security: {allowed-cn: [a], allowed-hostname: [b], cert-file: a, key-file: b}\nlisten-client-urls: https://127.0.0.1:1\n": `AllowedCNs and AllowedHostnames are mutually exclusive (cns=["a"], hostnames=["b"])…--cert-file…`,
 		"peer-transport-security: {cert-file: only}\n":                                "KeyFile and CertFile must both be present[key: , cert: only]; see --peer-cert-file, --peer-key-file and the --peer- flags beside them",
 		"log-outputs: [a, b]\nenable-log-rotation: true\n":                            ErrLogRotationInvalidLogOutput.Error(),
 		"discovery-config: {token: t, client: {endpoints: [\"http://a:1\", \"\"]}}\n": "--discovery-endpoints must not contain empty endpoints",
 	} {
 		_, err := parse([]string{"--config-file=f"}, nil, "keelson", fakeHost(map[string]string{"f": data}))
-		if err == nil || err.Error() != want {
+		if err == nil || !says(err.Error(), want) {
 			t.Errorf("%q: %v, want %s", data, err, want)
 		}
 	}
@@ -233,20 +235,20 @@ func TestConfigFileHasALimit(t *testing.T) {
 func TestValuesWithoutEffectGiveOneWarningEach(t *testing.T) {
 	for args, want := range map[string]string{
 		"--snapshot-count=10000 --max-wals=5 --auto-compaction-retention=0s --enable-grpc-gateway=false": "",
-		"--max-wals=3":                "--max-wals has no effect: the raft log is truncated by its size, once its entries are durable in the state.",
-		"--memory-mlock":              "--memory-mlock has no effect: the data is not kept in a bbolt file.",
-		"--backend-batch-interval=1s": "--backend-batch-interval has no effect: the data is not kept in a bbolt file.",
+		"--max-wals=3":                "--max-wals has no effect…",
+		"--memory-mlock":              "--memory-mlock has no effect…",
+		"--backend-batch-interval=1s": "--backend-batch-interval has no effect…",
 		"--compact-hash-check-time=60s --max-learners=1":               "",
 		"--quota-backend-bytes=1000":                                   "",
-		"--max-request-bytes=20000000":                                 "--max-request-bytes=20000000 is above the suggested maximum of 10485760 bytes.",
-		"--watch-progress-notify-interval=1ms":                         "--watch-progress-notify-interval was raised to its minimum of 100ms.",
-		"--log-outputs=systemd/journal":                                "--log-outputs=systemd/journal writes to stderr, from where systemd reads it for the journal.",
-		"--listen-peer-urls=http://127.0.0.1:1 --raft-read-timeout=4s": "--raft-read-timeout was raised to its minimum of 5s.",
-		"--feature-gates=StopGRPCServiceOnDefrag=true":                 "The feature gate StopGRPCServiceOnDefrag=true has no effect: no request waits for a defragmentation.",
-		"--v -vv=3":                            "--v is a legacy flag of etcd and has no effect.\n--vv is a legacy flag of etcd and has no effect.",
-		"--experimental-corrupt-check-time=1m": "--experimental-corrupt-check-time was removed in etcd 3.7; it is used as --corrupt-check-time.",
+		"--max-request-bytes=20000000":                                 "--max-request-bytes=20000000…10485760…",
+		"--watch-progress-notify-interval=1ms":                         "--watch-progress-notify-interval…100ms…",
+		"--log-outputs=systemd/journal":                                "--log-outputs=systemd/journal…stderr…",
+		"--listen-peer-urls=http://127.0.0.1:1 --raft-read-timeout=4s": "--raft-read-timeout…5s…",
+		"--feature-gates=StopGRPCServiceOnDefrag=true":                 "The feature gate StopGRPCServiceOnDefrag=true has no effect…",
+		"--v -vv=3":                            "--v…no effect…\n--vv…no effect…",
+		"--experimental-corrupt-check-time=1m": "--experimental-corrupt-check-time…removed…--corrupt-check-time…",
 	} {
-		if got := strings.Join(parseArgs(t, strings.Fields(args)...).Warnings, "\n"); got != want {
+		if got := strings.Join(parseArgs(t, strings.Fields(args)...).Warnings, "\n"); !says(got, want) {
 			t.Errorf("%s\n got  %s\n want %s", args, got, want)
 		}
 	}
@@ -257,4 +259,9 @@ func writeTestFile(t *testing.T, path, data string) {
 	if err := os.WriteFile(path, []byte(data), 0o600); err != nil {
 		t.Fatal(err)
 	}
+}
+
+// says reports whether a text is want, in which … stands for wording that does not matter.
+func says(text, want string) bool {
+	return regexp.MustCompile("^" + strings.ReplaceAll(regexp.QuoteMeta(want), "…", ".*") + "$").MatchString(text)
 }

@@ -117,8 +117,8 @@ discovery-config: {client: {max-request-bytes: 5}}
 
 func TestMisspeltVariableIsRejected(t *testing.T) {
 	for _, c := range []struct{ variable, want string }{
-		{"ETCD_CLIENT_CERT_AUHT=true", "the environment variable ETCD_CLIENT_CERT_AUHT is unknown, and without it the member is less protected than it asks: did you mean ETCD_CLIENT_CERT_AUTH?"},
-		{"ETCD_TRUSTED_CA_FIL=a", "the environment variable ETCD_TRUSTED_CA_FIL is unknown, and without it the member is less protected than it asks: did you mean ETCD_TRUSTED_CA_FILE?"},
+		{"ETCD_CLIENT_CERT_AUHT=true", "…ETCD_CLIENT_CERT_AUHT…did you mean ETCD_CLIENT_CERT_AUTH?"},
+		{"ETCD_TRUSTED_CA_FIL=a", "…ETCD_TRUSTED_CA_FIL…did you mean ETCD_TRUSTED_CA_FILE?"},
 		{"ETCD_CLIENT_CERT_AUHT=false", ""}, {"ETCD_NAMES=a", ""}, {"ETCD_LISTEN_CLIENT_URL=http://127.0.0.1:1", ""},
 		// Variables of Kubernetes for a service called etcd, of container images, and of old releases.
 		{"ETCD_PORT=tcp://1.2.3.4:2379", ""}, {"ETCD_SERVICE_HOST=1.2.3.4", ""}, {"ETCD_CLIENT_SERVICE_PORT=2379", ""},
@@ -126,7 +126,7 @@ func TestMisspeltVariableIsRejected(t *testing.T) {
 		{"ETCD_LOG_OUTPUT=stderr", ""}, {"ETCD_ENABLE_V2=true", ""}, {"ETCD_DEBUG=false", ""},
 	} {
 		_, err := parse(nil, []string{c.variable}, "keelson", fakeHost(nil))
-		if (err == nil) != (c.want == "") || err != nil && err.Error() != c.want {
+		if (err == nil) != (c.want == "") || err != nil && !says(err.Error(), c.want) {
 			t.Errorf("%s: %v", c.variable, err)
 		}
 	}

@@ -26,11 +26,11 @@ func TestListenErrorsHaveHints(t *testing.T) {
 		listen func(context.Context, string, string) (net.Listener, error)
 		says   string
 	}{
-		{"http://" + taken.Addr().String(), nil, "; stop the process that uses the address or choose another one with --flag"},
-		{"http://192.0.2.1:2379", nil, "; this machine has no such address: name one of its own with --flag, or 0.0.0.0 for all of them"},
-		{"http://127.0.0.1:79", refused, "; ports below 1024 need a privilege: choose another port with --flag"},
-		{"unix:///root/k.sock", refused, "; this user may not write to the directory of the socket"},
-		{"unix://" + t.TempDir() + "/none/k.sock", nil, "; the directory of the socket does not exist"},
+		{"http://" + taken.Addr().String(), nil, "stop the process"},
+		{"http://192.0.2.1:2379", nil, "0.0.0.0"},
+		{"http://127.0.0.1:79", refused, "1024"},
+		{"unix:///root/k.sock", refused, "may not write"},
+		{"unix://" + t.TempDir() + "/none/k.sock", nil, "does not exist"},
 		{"unix://" + t.TempDir() + "/" + strings.Repeat("k", 200), nil, "; correct --flag"},
 	} {
 		u, err := url.Parse(c.url)

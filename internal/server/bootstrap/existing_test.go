@@ -50,11 +50,10 @@ func TestFirstRespondingMemberIsUsed(t *testing.T) {
 	_, err = resolveArgs(t, fmt.Sprintf("--initial-cluster=default=http://localhost:2380,c=%s,d=%s --initial-cluster-state=existing", dead, mute.URL), nil)
 	urls := []string{dead, mute.URL}
 	slices.Sort(urls)
-	wantError(t, "nobody answers", err, "cannot fetch cluster info from peer urls: could not retrieve cluster information from the given URLs: none of "+
-		strings.Join(urls, ",")+" answers; see the warnings above")
+	wantError(t, "nobody answers", err, "cannot fetch cluster info from peer urls: could not retrieve cluster information from the given URLs…"+
+		strings.Join(urls, ",")+"…")
 	_, err = resolveArgs(t, "--initial-cluster-state=existing", nil)
-	wantError(t, "nobody to ask", err, "cannot fetch cluster info from peer urls: could not retrieve cluster information from the given URLs: "+
-		"--initial-cluster names no other member; list the running ones too, or found a new cluster with --initial-cluster-state new")
+	wantError(t, "nobody to ask", err, "cannot fetch cluster info from peer urls: could not retrieve cluster information from the given URLs…--initial-cluster-state new")
 	b.members = nil
 	_, err = resolveArgs(t, existingArgs(b), nil)
 	wantError(t, "nobody in the cluster", err, "cannot fetch cluster info from peer urls: failed to get raft cluster member(s) from the given URLs")

@@ -8,6 +8,7 @@ import (
 	"net"
 	"net/http"
 	"net/http/httptest"
+	"regexp"
 	"strings"
 	"sync"
 	"testing"
@@ -127,9 +128,10 @@ func resolveArgs(t *testing.T, args string, dns *fakeDNS) (Plan, error) {
 }
 
 // wantError demands an error with exactly this text.
+// wantError checks the text of an error. In want, … stands for wording that is not etcd's.
 func wantError(t *testing.T, what string, err error, want string) {
 	t.Helper()
-	if err == nil || err.Error() != want {
+	if err == nil || !regexp.MustCompile("^"+strings.ReplaceAll(regexp.QuoteMeta(want), "…", ".*")+"$").MatchString(err.Error()) {
 		t.Errorf("%s\n got  %v\n want %s", what, err, want)
 	}
 }

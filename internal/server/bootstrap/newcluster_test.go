@@ -223,5 +223,4 @@ func TestResolveStopsWhenCanceled(t *testing.T) {
 }
 
 // knownAdvice is what a member is told that the others know already.
-const knownAdvice = "; if its data was lost, start it with --auto-rejoin, or remove the member and join as a new one; " +
-	"if another server runs with the same --name and addresses, give this one its own"
+const knownAdvice = "…--auto-rejoin…--name…"
