@@ -4,7 +4,9 @@ import (
 	"bytes"
 	"debug/elf"
 	"encoding/binary"
+	"errors"
 	"fmt"
+	"io/fs"
 	"os"
 	"strings"
 	"syscall"
@@ -25,7 +27,9 @@ func (n *Node) ShiftClock(t testing.TB, by time.Duration) {
 			t.Error(err)
 		}
 	}()
-	if err := shiftClock(n.proc.Pid(), int64(by/time.Second)); err != nil {
+	if err := shiftClock(n.proc.Pid(), int64(by/time.Second)); errors.Is(err, fs.ErrPermission) {
+		t.Skipf("NOT TESTED HERE: this machine lets only root change the clock of a process: %v", err)
+	} else if err != nil {
 		t.Fatalf("shift the clock of %s: %v", n.Name, err)
 	}
 }
