@@ -27,8 +27,8 @@ const loginListeners = [];
 /** Calls a function whenever the server asks for a login. */
 export const onLoginNeeded = (listener) => loginListeners.push(listener);
 
-/** Sends a request and returns the response if it is a success. */
-export async function request(path, { method = "GET", headers = {}, body, signal } = {}) {
+/** Sends a request and returns the response if it is a success. A quiet one does not interrupt the user with a login. */
+export async function request(path, { method = "GET", headers = {}, body, signal, quiet } = {}) {
   const { token } = session;
   headers = { ...headers, "Keelson-Client": "console" }; // keeps the browser's own login out of it
   if (token) headers = { ...headers, Authorization: (path.startsWith("/kv/") ? "Bearer " : "") + token };
@@ -36,7 +36,7 @@ export async function request(path, { method = "GET", headers = {}, body, signal
   try {
     response = await fetch(path, { method, headers, body, signal, cache: "no-store", credentials: "same-origin" });
   } catch (err) {
-    if (err.name === "AbortError") throw err;
+    if (err.name === "AbortError" || err.name === "TimeoutError") throw err;
     throw new Problem(0, "The member does not answer. It may be restarting, or the connection is gone.");
   }
   if (response.ok) return response;
@@ -49,7 +49,7 @@ export async function request(path, { method = "GET", headers = {}, body, signal
   let status = response.status;
   if (/user name is empty|invalid auth token|revision of the authorization/.test(message)) status = 401; // /v3/ answers 400
   // The response may belong to a request from before a login.
-  if (status === 401 && token === session.token) loginListeners.forEach((listener) => listener());
+  if (status === 401 && !quiet && token === session.token) loginListeners.forEach((listener) => listener());
   throw new Problem(status, message);
 }
 

@@ -1,7 +1,7 @@
 // The findings of "keelson doctor", which the page follows in every view, and the banner for the worst of them.
 
-import { h } from "./dom.js";
-import { request } from "./api.js";
+import { button, h } from "./dom.js";
+import { request, session } from "./api.js";
 import { poll, renew } from "./poll.js";
 
 const pause = 2500; // milliseconds
@@ -31,24 +31,33 @@ function findingsBanner(examination) {
     h("p", {}, h("strong", {}, "What to do: "), worst.advice, " ", h("a", { href: "#/health/" }, others.length ? `Details and ${others.length} more` : "Details")));
 }
 
+function silence({ name, status, message }) {
+  if (name === "TimeoutError") return `has not reported its health for ${timeout / 1000} seconds.`;
+  return status ? `cannot report its health: ${message}` : "does not answer.";
+}
+
 function silenceBanner({ self = "This member", members = [] } = {}, problem) {
   const consoles = members.filter((m) => m.name !== self).map((m) => [m.name, m.client_urls?.find((url) => /^https?:/.test(url))]).filter(([, url]) => url);
   return h("div", { class: "banner critical" },
-    h("p", {}, h("strong", {}, problem.status ? `${self} cannot report its health: ${problem.message}` : `${self} does not answer.`), " What this page shows is out of date."),
+    h("p", {}, h("strong", {}, `${self} ${silence(problem)}`), " What this page shows may be out of date."),
     h("p", {}, h("strong", {}, "What to do: "), "Check your connection and the member's log, or run ", h("code", {}, "keelson doctor"), ".",
       consoles.length > 0 && [" Other consoles:", consoles.map(([name, url]) => [" ", h("a", { href: `${url}/ui/` }, name)])]));
 }
 
+const expiredBanner = () => session.user && h("div", { class: "banner warning" }, h("p", {}, h("strong", {}, "Your login has expired,"),
+  " so this page cannot tell whether the cluster is healthy. ", button("Log in again", () => request("/ui/api/health").catch(() => {}))));
+
 /** Asks the member for the findings. */
 export async function examine() {
   try {
-    health.examination = await (await request("/ui/api/health", { signal: AbortSignal.timeout(timeout) })).json();
+    health.examination = await (await request("/ui/api/health", { signal: AbortSignal.timeout(timeout), quiet: true })).json();
     health.problem = undefined;
   } catch (err) {
     health.problem = err;
   }
   const { examination, problem } = health;
-  renew(banner, problem ? problem.status !== 401 && silenceBanner(examination, problem) : findingsBanner(examination));
+  if (problem) renew(banner, problem.status === 401 ? expiredBanner() : silenceBanner(examination, problem));
+  else renew(banner, findingsBanner(examination));
   health.dispatchEvent(new Event("change"));
 }
 

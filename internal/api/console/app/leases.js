@@ -16,7 +16,7 @@ async function ownLeases() {
   const keys = new Map();
   let complete = true;
   for (const { name } of (await readableRoots()).filter((root) => !root.isKey)) {
-    const page = await (await request(`${name.url}?prefix&keys&limit=${maxOwnKeys}`)).json();
+    const page = await (await request(`${name.url}?prefix&limit=${maxOwnKeys}`)).json(); // a list of keys alone lacks the leases
     complete &&= !page.next;
     for (const entry of page.kvs.filter((one) => one.lease)) {
       if (!keys.has(decimal(entry.lease))) keys.set(decimal(entry.lease), []);
@@ -69,7 +69,7 @@ export async function leasesView() {
     shown = 0;
     rows.replaceChildren();
     summary.textContent = only ? "" : ids.length === 1 ? "1 lease" : `${count(ids.length)} leases`;
-    if (own) summary.textContent += own.complete ? " in your folders" : ` among the first ${count(maxOwnKeys)} keys of your folders`;
+    if (own) summary.textContent += own.complete ? " in your folders" : " among the first keys of your folders";
     await showPage();
   };
   return {
