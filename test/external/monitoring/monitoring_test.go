@@ -56,6 +56,9 @@ func TestExpressionsHaveData(t *testing.T) {
 	if _, err := c.Client(t).Grant(harness.Ctx(t), 60); err != nil {
 		t.Fatal(err)
 	}
+	if r := harness.Run(t, harness.SettleTimeout, "", nil, harness.Programs(t).Server, "quota", "set", "/a/", "--keys", "1000000", "--endpoints", c.Members[0].URL()); r.Code != 0 {
+		t.Fatalf("keelson quota set: %s", r.Err)
+	}
 	p := startPrometheus(t, c.Endpoints())
 	harness.Eventually(t, dataTimeout, "all expressions have data", func() error {
 		var missing []error
