@@ -20,8 +20,6 @@ const sharedViews = { new: "keys", folder: "keys", find: "keys" };
 const sharedTabs = { past: "live" };
 const tabs = { health: "Health", keys: "Keys", live: "Changes", leases: "Leases", cluster: "Cluster", access: "Users" };
 
-const landingTimeout = 3000; // milliseconds; a cluster that takes longer to tell the permissions is in trouble
-
 const main = h("main", { id: "main", tabindex: "-1" });
 const navigation = h("nav", { "aria-label": "Console" }, Object.entries(tabs).map(([id, label]) => h("a", { href: `#/${id}/` }, label)));
 const member = h("span", { class: "member" });
@@ -66,7 +64,7 @@ async function route() {
 /** Opens the first screen: the health, or the keys for a user who may read only some. */
 async function land() {
   const address = location.hash;
-  const roots = await Promise.race([readableRoots().catch(() => undefined), new Promise((resolve) => setTimeout(resolve, landingTimeout))]);
+  const roots = await readableRoots().catch(() => undefined); // if that fails, the health says why
   if (!loginDialog && location.hash === address) location.replace(roots?.length && roots[0].name !== everything ? "#/keys/" : "#/health/");
 }
 
