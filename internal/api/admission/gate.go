@@ -153,8 +153,8 @@ func (r *Reading) Reserve(bytes int64) (err error) {
 	r.locate()
 	r.Release()
 	pool := r.gate.budget.Reads
-	// An estimate alone is no reason to refuse.
-	want := max(r.used, min(bytes*r.copies, pool.Largest()))
+	// An estimate can be far too high, so it neither gets the read refused nor costs the client more than one turn.
+	want := max(r.used, min(bytes*r.copies, pool.Capacity()))
 	if r.share, err = pool.Acquire(r.ctx, r.origin.client, want); err == nil {
 		r.size, r.used = want, want
 	}

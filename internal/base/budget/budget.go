@@ -2,6 +2,7 @@ package budget
 
 import (
 	"context"
+	"math"
 	"runtime/debug"
 	"runtime/metrics"
 	"time"
@@ -12,8 +13,10 @@ import (
 const (
 	// SmallBytes is the size of a request or response up to which it needs no share.
 	SmallBytes = 16 << 10
-	// StallTime is how long a client may hold a share without reading or sending while other work waits for the pool.
+	// StallTime is how long a client may hold a share without reading or sending while other work needs that memory.
 	StallTime = 5 * time.Second
+	// slowChecks is how many checks must find a share waiting for its client before it makes way for other work.
+	slowChecks = 3
 	// checkInterval is the time between two checks for stalled clients, and of the live heap.
 	checkInterval = time.Second
 )
@@ -28,21 +31,23 @@ type Budget struct {
 
 // New returns the budget of a plan.
 func New(p Plan) *Budget {
-	return &Budget{
+	b := &Budget{
 		Plan:     p,
-		Requests: newPool("requests", min(p.Limit/16, maxRequestsBytes), p),
-		Reads:    newPool("reads", min(p.Limit/5, maxReadsBytes), p),
-		Watches:  newPool("watches", min(p.Limit/16, maxWatchesBytes), p),
+		Requests: newPool("requests", p.Limit/16, maxRequestsBytes, p),
+		Reads:    newPool("reads", p.Limit/5, maxReadsBytes, p),
+		Watches:  newPool("watches", p.Limit/16, maxWatchesBytes, p),
 	}
+	b.Watches.maxWaiting = math.MaxInt // a stream that waits holds no more than an idle one, so a refusal would free nothing
+	return b
 }
 
 func (b *Budget) pools() []*Pool { return []*Pool{b.Requests, b.Reads, b.Watches} }
 
-// Run drops stalled clients until the context is done.
+// Run keeps slow and stalled clients from blocking others until the context is done.
 func (b *Budget) Run(ctx context.Context) error {
 	for ctxtime.Sleep(ctx, checkInterval) {
 		for _, p := range b.pools() {
-			p.dropStalled()
+			p.checkPeers()
 		}
 	}
 	return nil
@@ -51,12 +56,24 @@ func (b *Budget) Run(ctx context.Context) error {
 // LimitRuntime makes the garbage collector keep the whole process below the limit until the context is done. Only a program
 // that is nothing but a member may call it.
 func (p Plan) LimitRuntime(ctx context.Context) {
-	live := []metrics.Sample{{Name: "/gc/heap/live:bytes"}}
 	for ok, set := true, int64(0); ok; ok = ctxtime.Sleep(ctx, checkInterval) {
-		metrics.Read(live)
-		if want := p.runtimeLimit(int64(live[0].Value.Uint64())); want != set {
+		if want := p.runtimeLimit(runtimeMemory()); want != set {
 			debug.SetMemoryLimit(want) // stops the world
 			set = want
 		}
 	}
+}
+
+// runtimeMemory returns the bytes of the live heap, and those of stacks, fragmentation and the runtime's tables.
+func runtimeMemory() (live, overhead int64) {
+	samples := []metrics.Sample{
+		{Name: "/gc/heap/live:bytes"},
+		{Name: "/memory/classes/total:bytes"},
+		{Name: "/memory/classes/heap/objects:bytes"},
+		{Name: "/memory/classes/heap/free:bytes"},
+		{Name: "/memory/classes/heap/released:bytes"},
+	}
+	metrics.Read(samples)
+	bytes := func(i int) int64 { return int64(samples[i].Value.Uint64()) }
+	return bytes(0), bytes(1) - bytes(2) - bytes(3) - bytes(4)
 }

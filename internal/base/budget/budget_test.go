@@ -145,6 +145,67 @@ func TestStalledClientIsDroppedOnlyForOthers(t *testing.T) {
 	})
 }
 
+func TestSlowClientsMakeWay(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := New(Plan{Limit: 4096 * mib}) // the reserve for reads has 627 MiB
+		go func() { _ = b.Run(t.Context()) }()
+		ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
+		defer cancel()
+		start := func(moves bool) *fakePeer {
+			share, err := b.Reads.Acquire(ctx, Client{}, 300*mib)
+			if err != nil {
+				t.Fatal(err)
+			}
+			peer := &fakePeer{share: share, moves: moves, dropped: make(chan error, 1)}
+			share.Watch(peer)
+			return peer
+		}
+		slow, paused, third := start(true), start(false), start(true)
+		if time.Sleep(time.Minute); len(paused.dropped) > 0 || b.Reads.status().Used != 900*mib {
+			t.Fatalf("while the reserve has room: %+v", b.Reads.status())
+		}
+		fourth := start(true)
+		if len(paused.dropped) != 1 || len(slow.dropped)+len(third.dropped) > 0 {
+			t.Error("a full reserve must cost only the paused client its call")
+		}
+		for _, peer := range []*fakePeer{slow, third, fourth} {
+			peer.share.Release()
+		}
+		if used := b.Reads.status().Used; used != 0 {
+			t.Errorf("%d bytes are left", used)
+		}
+	})
+}
+
+func TestWatchersAreNotRefused(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := New(NewPlan(MinLimit)).Watches
+		first := mustAcquire(t, p, Client{}, p.capacity)
+		var all sync.WaitGroup
+		for range 500 {
+			all.Go(func() {
+				s, err := p.Acquire(t.Context(), Client{}, mib)
+				if s.Release(); err != nil {
+					t.Error(err)
+				}
+			})
+		}
+		synctest.Wait()
+		first.Release()
+		all.Wait()
+	})
+}
+
+func TestRuntimeLimitLeavesRoomForGarbage(t *testing.T) {
+	const live, stacks = 30 * mib, 40 * mib
+	if got := NewPlan(MinLimit).runtimeLimit(live, stacks); got != live+stacks+minGarbageBytes {
+		t.Errorf("limit = %d MiB", got/mib)
+	}
+	if _, overhead := runtimeMemory(); overhead <= 0 {
+		t.Errorf("overhead = %d", overhead)
+	}
+}
+
 func TestRandomWorkLeavesNothingBehind(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		_, p := testPool()

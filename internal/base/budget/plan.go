@@ -13,11 +13,13 @@ const (
 	assumedMachineBytes = 8 << 30
 	// programBytes is the resident memory that the Go runtime does not manage, mostly the program's code.
 	programBytes = 32 << 20
+	// minGarbageBytes is the least that the heap may grow between two collections.
+	minGarbageBytes = 12 << 20
 	// waiterBytes is what a waiting request holds: its goroutine, and what the client may send before it is admitted.
 	waiterBytes = 80 << 10
 	// connectionBytes is the part of the limit that allows one client connection.
 	connectionBytes = 128 << 10
-	// The pools do not grow beyond these sizes, because more work in flight only adds delay (bytes).
+	// The capacities of the pools do not grow beyond these sizes, because more work in flight only adds delay (bytes).
 	maxRequestsBytes, maxReadsBytes, maxWatchesBytes = 32 << 20, 192 << 20, 128 << 20
 )
 
@@ -84,8 +86,12 @@ func (p Plan) largestShare() int64 {
 	return p.Limit / 2
 }
 
-// runtimeLimit returns the soft limit of the Go runtime for a live heap. It stays above that heap, because a process that
-// collects garbage all the time serves nobody.
-func (p Plan) runtimeLimit(live int64) int64 {
-	return max(p.Limit-p.Limit/8-programBytes, live+max(live/8, 12<<20))
+// runtimeLimit returns the soft limit of the Go runtime, which counts the live heap and an overhead (bytes). It stays above
+// both, because a process that collects garbage all the time serves nobody.
+func (p Plan) runtimeLimit(live, overhead int64) int64 {
+	garbage := live / 4
+	if p.Explicit {
+		garbage = live / 8
+	}
+	return max(p.Limit-p.Limit/8-programBytes, live+overhead+max(garbage, minGarbageBytes))
 }

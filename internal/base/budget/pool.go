@@ -35,10 +35,12 @@ type Pool struct {
 	name       string
 	plan       Plan
 	capacity   int64
+	reserve    int64 // bytes beyond the capacity, for the shares of slow clients
 	maxWaiting int
 
 	mu          sync.Mutex
 	used, lane  int64 // bytes of the shares outside and inside the lane
+	parked      int64 // bytes of the shares in the reserve
 	clock       int64 // virtual time among the owners, in bytes
 	owners      map[Client]*account
 	connections map[Client]*account
@@ -64,12 +66,17 @@ type account struct {
 	connections int64 // of an owner
 }
 
-func newPool(name string, capacity int64, plan Plan) *Pool {
+// newPool returns a pool of this many bytes. Those above maxCapacity are its reserve.
+func newPool(name string, bytes, maxCapacity int64, plan Plan) *Pool {
+	capacity := min(bytes, maxCapacity)
 	return &Pool{
-		name: name, plan: plan, capacity: capacity, maxWaiting: int(min(plan.Limit/16/waiterBytes, 1<<20)),
+		name: name, plan: plan, capacity: capacity, reserve: bytes - capacity, maxWaiting: int(min(plan.Limit/16/waiterBytes, 1<<20)),
 		owners: map[Client]*account{}, connections: map[Client]*account{}, watched: map[*Share]struct{}{}, heldBack: map[Client]*HeldBack{},
 	}
 }
+
+// Capacity returns the size in bytes from which a share has the pool to itself.
+func (p *Pool) Capacity() int64 { return p.capacity }
 
 // Largest returns the size in bytes above which Acquire refuses.
 func (p *Pool) Largest() int64 { return p.plan.largestShare() }
@@ -172,9 +179,12 @@ func (p *Pool) admit(s *Share, itsTurn bool) bool {
 
 // charge adds bytes, which may be negative, to what a granted share counts for.
 func (p *Pool) charge(s *Share, bytes int64) {
-	if s.state == inLane {
+	switch s.state {
+	case inLane:
 		p.lane += bytes
-	} else {
+	case inReserve:
+		p.parked += bytes
+	default:
 		p.used += bytes
 	}
 	s.account.held += bytes

@@ -1,10 +1,6 @@
 package budget
 
-import (
-	"maps"
-	"slices"
-	"time"
-)
+import "time"
 
 // shareState says what a share counts for.
 type shareState uint8
@@ -14,6 +10,7 @@ const (
 	queued
 	inPool
 	inLane
+	inReserve
 )
 
 // Share is memory that one piece of work may use. It is safe for concurrent use.
@@ -28,9 +25,10 @@ type Share struct {
 	paid  bool // it comes from Acquire, so it need not queue again to grow
 	peer  Peer
 
-	// Only dropStalled uses these.
-	moved int64
-	since time.Time // when moved was first seen; zero while the server does not wait for the client
+	// Only checkPeers uses these.
+	awaited int // checks at which the server waited for the client
+	moved   int64
+	since   time.Time // when moved was first seen; zero while the server does not wait for the client
 }
 
 // Peer is the client's end of a call.
@@ -99,26 +97,4 @@ func (s *Share) Release() {
 	}
 	p.forget(s)
 	p.dispatch()
-}
-
-// dropStalled drops the peers that have not moved for StallTime, if work waits.
-func (p *Pool) dropStalled() {
-	p.mu.Lock()
-	shares, needed := slices.Collect(maps.Keys(p.watched)), p.waiting > 0
-	p.mu.Unlock()
-	now := time.Now()
-	for _, s := range shares {
-		switch moved, awaited := s.peer.Progress(); {
-		case !awaited:
-			s.since = time.Time{}
-		case moved != s.moved || s.since.IsZero():
-			s.moved, s.since = moved, now
-		case needed && now.Sub(s.since) >= StallTime:
-			p.mu.Lock()
-			delete(p.watched, s)
-			p.count(s.account.key, Counts{Dropped: 1})
-			p.mu.Unlock()
-			s.peer.Drop(p.stalledError())
-		}
-	}
 }

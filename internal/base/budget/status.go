@@ -58,7 +58,7 @@ func (p *Pool) status() PoolStatus {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.expireHeldBack()
-	st := PoolStatus{Name: p.name, Capacity: p.capacity, Used: p.used + p.lane, Waiting: p.waiting, Counts: p.totals}
+	st := PoolStatus{Name: p.name, Capacity: p.capacity, Used: p.used + p.lane + p.parked, Waiting: p.waiting, Counts: p.totals}
 	for key, h := range p.heldBack {
 		one := *h
 		if owner := p.owners[key]; owner != nil {
