@@ -111,6 +111,8 @@ type Config struct {
 	MemoryLimit int64
 	// QuotaBackendBytes is the quota in bytes. It is never 0; a negative value means no limit.
 	QuotaBackendBytes int64
+	// QuotaAuto makes the server replace QuotaBackendBytes by the result of QuotaForVolume.
+	QuotaAuto bool
 	// GRPCTransport is TransportKeelson or TransportGRPC.
 	GRPCTransport string
 	// GRPCKeepAliveInterval is the interval of the server's pings; 0 disables them.

@@ -67,7 +67,7 @@ func memberOptions(c *Config, raw *rawFlags) []option {
 		{noEffect, unsigned(new(uint)), "max-snapshots", "5", "", "Number of snapshot files that etcd keeps.", "there are no snapshot files to keep"},
 		{noEffect, unsigned(new(uint)), "max-wals", "5", "", "Number of raft log files that etcd keeps.", reasonLogCompaction},
 		{noEffect, boolean(new(bool)), "memory-mlock", "false", "", "Lock etcd's bbolt pages in memory.", reasonNoBbolt},
-		{supported, size(&c.QuotaBackendBytes), "quota-backend-bytes", "0", "", "Size of the data, in bytes, at which the cluster refuses writes and raises a NOSPACE alarm. 0 means 2 GiB, a negative number no limit.", ""},
+		{supported, quota(&c.QuotaBackendBytes, &c.QuotaAuto), "quota-backend-bytes", "0", "", "Size of the data, in bytes, at which the cluster refuses writes and raises a NOSPACE alarm. 0 means 2 GiB, a negative number no limit; auto derives it from the size of the volume.", ""},
 		{noEffect, text(new(string)), "backend-bbolt-freelist-type", "map", "", "How bbolt stores its list of free pages.", reasonNoBbolt},
 		{noEffect, duration(new(time.Duration)), "backend-batch-interval", "0s", "", "Longest time before etcd commits a bbolt transaction.", reasonNoBbolt},
 		{noEffect, integer(new(int64)), "backend-batch-limit", "0", "", "Number of operations after which etcd commits a bbolt transaction.", reasonNoBbolt},

@@ -24,6 +24,7 @@ type maintenanceJobs struct {
 }
 
 func (s *Server) newMaintenanceJobs() maintenanceJobs {
+	s.deriveQuota()
 	c, m := s.config, s.data.machine
 	var compacted time.Duration
 	if c.FeatureGates["CompactHashCheck"] {
