@@ -3,7 +3,10 @@ package mvcc
 import (
 	"bytes"
 	"fmt"
+	"runtime"
 	"sync"
+
+	"golang.org/x/sync/errgroup"
 
 	"github.com/keelson-db/keelson/internal/state/archive"
 	"github.com/keelson-db/keelson/internal/storage"
@@ -11,6 +14,12 @@ import (
 
 // maxItersBeforeSeek is the number of rows that are stepped over before a seek is cheaper.
 const maxItersBeforeSeek = 4
+
+// The index is loaded by up to maxLoaders goroutines, each of which reads at least minLoaderBytes of the files.
+const (
+	maxLoaders     = 8
+	minLoaderBytes = 2 << 20
+)
 
 // sumCombiner returns the tables that all stores of a process share. They are computed when a store first needs them.
 var sumCombiner = sync.OnceValue(storage.NewSumCombiner)
@@ -62,8 +71,35 @@ func Open(e *storage.Engine, o Options) (*Store, error) {
 }
 
 // loadIndex builds the index with one scan over the records. It copies no values and reads no large ones.
-func loadIndex(e *storage.Engine) (b *IndexBuilder, err error) {
-	it, err := e.Iter(span{kind: spanFrom}.bounds())
+func loadIndex(e *storage.Engine) (*IndexBuilder, error) {
+	bounds, err := e.SplitRecords(min(runtime.GOMAXPROCS(0), maxLoaders), minLoaderBytes)
+	if err != nil {
+		return nil, err
+	}
+	return loadRanges(e, bounds)
+}
+
+// loadRanges scans the ranges between bounds concurrently.
+func loadRanges(e *storage.Engine, bounds [][]byte) (*IndexBuilder, error) {
+	parts := make([]*IndexBuilder, len(bounds)-1)
+	var group errgroup.Group
+	for i := range parts {
+		group.Go(func() (err error) {
+			parts[i], err = loadRange(e, bounds[i], bounds[i+1])
+			return err
+		})
+	}
+	if err := group.Wait(); err != nil {
+		return nil, err
+	}
+	for _, next := range parts[1:] {
+		parts[0].tree.addAll(&next.tree)
+	}
+	return parts[0], nil
+}
+
+func loadRange(e *storage.Engine, lower, upper []byte) (b *IndexBuilder, err error) {
+	it, err := e.Iter(lower, upper)
 	if err != nil {
 		return nil, err
 	}

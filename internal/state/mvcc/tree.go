@@ -301,6 +301,16 @@ func (b *treeBuilder) add(it *Item) {
 	b.keyBytes += int64(len(it.Key))
 }
 
+// addAll takes over the leaves of a builder with greater keys.
+func (b *treeBuilder) addAll(next *treeBuilder) {
+	if next.leaf == nil {
+		return
+	}
+	b.endLeaf()
+	b.leaf, b.keyBytes = next.leaf, b.keyBytes+next.keyBytes
+	b.level, b.firsts = append(b.level, next.level...), append(b.firsts, next.firsts...)
+}
+
 func (b *treeBuilder) endLeaf() {
 	if b.leaf != nil {
 		b.leaf.rebuildHeads()
