@@ -40,26 +40,15 @@ func NewHistoryView(r storage.Reader) (*HistoryView, error) {
 // Rows yields all rows in the order of history. It stops at the first error of yield and returns it.
 func (v *HistoryView) Rows(yield func(Row) error) error { return eachRow(v.r, -1, v.Rev, yield) }
 
-// Records yields records in the order in which the engine's tables store them; tombstones have none. It is
+// Records yields records in the order in which the engine's tables store them, without tombstones and large records. It is
 // much faster than Value, with fewer guarantees: records may be missing, may come twice, or may have been
 // deleted already, and none is compared with its checksum. It stops at the first error of yield and returns
 // it.
 func (v *HistoryView) Records(yield func(at Pos, record []byte) error) error {
 	lower, upper := span{kind: spanFrom}.bounds()
-	err := v.r.ScanTables(lower, upper, func(key, record []byte) error {
+	return v.r.ScanTables(lower, upper, func(key, record []byte) error {
 		_, rev, sub, good := storage.SplitRecordKey(key)
 		if !good || Rev(rev) > v.Rev || len(record) == 0 || storage.IsReference(record) {
-			return nil
-		}
-		return yield(Pos{Rev(rev), sub}, record)
-	})
-	if err != nil {
-		return err
-	}
-	lower, upper = storage.LargeRecords.Bounds()
-	return v.r.ScanTables(lower, upper, func(key, record []byte) error {
-		rev, sub, good := storage.ParseLargeKey(key)
-		if !good || Rev(rev) > v.Rev {
 			return nil
 		}
 		return yield(Pos{Rev(rev), sub}, record)
@@ -74,7 +63,7 @@ func (v *HistoryView) Value(dst []byte, at Pos, del bool, key []byte, sum storag
 		dst = appendBytes(dst, tagKey, key)
 	} else {
 		var err error
-		dst, ok, err = storage.GetRecord(v.r, unsafeString(key), int64(at.Rev), at.Sub, dst)
+		dst, ok, err = v.appendStored(dst, at, key, sum.Len)
 		if err != nil {
 			return dst, fmt.Errorf("read record: %w", err)
 		}
@@ -85,4 +74,16 @@ func (v *HistoryView) Value(dst []byte, at Pos, del bool, key []byte, sum storag
 		return dst, &storage.DamagedError{Table: "records", Key: []byte(string(key)), Reason: "a version of this key is not what was written"}
 	}
 	return dst, nil
+}
+
+// appendStored appends a record of a known length. It looks first where such a record is most likely.
+func (v *HistoryView) appendStored(dst []byte, at Pos, key []byte, length uint64) (_ []byte, ok bool, err error) {
+	if length >= largeRecordBytes {
+		var space [16]byte
+		large, ok, err := v.r.Get(storage.AppendLargeKey(space[:0], int64(at.Rev), at.Sub), dst)
+		if ok || err != nil {
+			return large, ok, err
+		}
+	}
+	return storage.GetRecord(v.r, unsafeString(key), int64(at.Rev), at.Sub, dst)
 }
