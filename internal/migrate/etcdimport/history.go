@@ -43,30 +43,12 @@ func loadHistory(ctx context.Context, e *storage.Engine, src source, p *Progress
 		}
 	}()
 	loader.SyncWholeTables()
-	var link indexBuilder
-	var value []byte
-	err = readAhead(func(yield func(key, value []byte) error) error {
-		return records.Each(withContextCheck(ctx, func(key, ref []byte) (err error) {
-			value = value[:0]
-			if len(ref) > 0 { // a tombstone has no value
-				if value, err = src.Value(value, ref); err != nil {
-					return err
-				}
-			}
-			return yield(key, value)
-		}))
-	}, func(key, value []byte) error {
-		p.Add(len(value))
-		if err := loader.Add(key, value); err != nil {
-			return err
-		}
-		return link.add(key, value, index.Add)
-	})
-	if err == nil {
-		err = link.flush(index.Add)
-	}
+	link, err := loadRecords(ctx, loader, src, records, index, p)
 	if err == nil {
 		err = index.Each(withContextCheck(ctx, loader.Add))
+	}
+	if err == nil && link.hasLarge {
+		err = loadLarge(ctx, loader, src, p)
 	}
 	if err == nil {
 		err = loader.Finish()
@@ -80,6 +62,40 @@ func loadHistory(ctx context.Context, e *storage.Engine, src source, p *Progress
 	}
 	// The compaction may have removed the newest revision.
 	return state.ImportedHistory{Rev: max(last, compact), CompactRev: compact, GCRev: mvcc.Rev(src.Finished), Written: link.written}, nil
+}
+
+// loadRecords adds the rows of the sorted records to the loader, and their rows of the revision index to the sorter index.
+func loadRecords(ctx context.Context, to *storage.Loader, src source, records, index *extsort.Sorter, p *Progress) (*indexBuilder, error) {
+	link := new(indexBuilder)
+	var value, reference []byte
+	err := readAhead(func(yield func(key, value []byte) error) error {
+		return records.Each(withContextCheck(ctx, func(key, ref []byte) (err error) {
+			value = value[:0]
+			if len(ref) > 0 { // a tombstone has no value
+				if value, err = src.Value(value, ref); err != nil {
+					return err
+				}
+			}
+			return yield(key, value)
+		}))
+	}, func(key, record []byte) (err error) {
+		if err := link.add(key, record, index.Add); err != nil {
+			return err
+		}
+		if !src.separates(record) {
+			p.Add(len(record))
+			return to.Add(key, record)
+		}
+		link.markLarge()
+		if reference, err = mvcc.AppendImportedReference(reference[:0], key, record); err != nil {
+			return err
+		}
+		return to.Add(key, reference)
+	})
+	if err != nil {
+		return nil, err
+	}
+	return link, link.flush(index.Add)
 }
 
 // scanKeys adds the keys of all records to the sorter, each with a reference to its value, and returns the

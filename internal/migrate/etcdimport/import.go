@@ -21,7 +21,7 @@ import (
 )
 
 const (
-	// importLevel is the feature level of a cluster that was imported. Later releases must not change it,
+	// importLevel is the feature level of a cluster that was imported with several members. Later releases must not change it,
 	// because the members of one cluster may be imported by different releases.
 	importLevel = 3
 	// Limits for the entries before the state that the log keeps, so that a member that was behind need not
@@ -131,7 +131,7 @@ func build(ctx context.Context, o Options) (err error) {
 	}
 	o.Log.Info("importing the data of an etcd", "storage-version", d.StorageVersion, "bytes", d.Size(), "cluster", hex(d.Log.ClusterID),
 		"member", hex(d.Log.NodeID), "index", start.pos.Index, "last-index", d.Log.Last.Index)
-	keys, err := buildState(ctx, o, staging.StateDir(), source{Database: d.Database, initial: state.InitialState{
+	keys, err := buildState(ctx, o, staging.StateDir(), source{Database: d.Database, alone: start.alone(d.Log), initial: state.InitialState{
 		Origin: start.pos, Cluster: d.Log.ClusterID, Local: membership.ID(d.Log.NodeID), Members: start.members,
 	}})
 	if err != nil {
@@ -152,6 +152,7 @@ func build(ctx context.Context, o Options) (err error) {
 type source struct {
 	*etcddir.Database
 	initial      state.InitialState // buildState sets its fields LogID and Imported
+	alone        bool               // no other member imports this data
 	bumpRevision int64              // added to the newest revision, up to which everything then counts as compacted; 0 for no change
 }
 
@@ -167,13 +168,13 @@ func buildState(ctx context.Context, o Options, dir string, s source) (keys stat
 		return keys, err
 	}
 	s.initial.LogID, s.initial.Imported = o.LogID, convertTables(s.Metadata, s.initial.Members)
-	s.initial.Imported.Keys = keys
+	s.initial.Imported.Level, s.initial.Imported.Keys = s.level(), keys
 	return keys, state.Create(e, s.initial)
 }
 
 // convertTables translates the small tables.
 func convertTables(d *etcddir.Metadata, members []membership.Member) *state.ImportedState {
-	s := &state.ImportedState{Level: importLevel, Downgrade: d.Downgrade}
+	s := &state.ImportedState{Downgrade: d.Downgrade}
 	for _, id := range d.Removed {
 		s.Removed = append(s.Removed, membership.ID(id))
 	}

@@ -23,7 +23,8 @@ type indexBuilder struct {
 	row     []byte
 	key     []byte
 
-	written int64 // bytes of all versions, as counted for the quota
+	hasLarge bool
+	written  int64 // bytes of all versions, as counted for the quota
 }
 
 // add takes the next record and yields the index row of the record before it. The yielded slices are valid
@@ -61,6 +62,9 @@ func (b *indexBuilder) add(key, record []byte, yield func(key, value []byte) err
 	b.written += mvcc.VersionCost(b.last.User, len(record))
 	return nil
 }
+
+// markLarge notes that the last record is stored as a large one.
+func (b *indexBuilder) markLarge() { b.last.Large, b.hasLarge = true, true }
 
 // flush yields the index row of the last record.
 func (b *indexBuilder) flush(yield func(key, value []byte) error) error {

@@ -127,7 +127,7 @@ func (o *Options) restoreVerified(ctx context.Context, d *etcddir.Database, sum 
 func (o *Options) buildRestored(ctx context.Context, d *etcddir.Database, ro RestoreOptions) (state.ImportedHistory, error) {
 	d.Removed = nil // they belong to another cluster
 	begin := state.Position{Index: uint64(len(ro.Members)), Term: 1}
-	keys, err := buildState(ctx, *o, o.Dir().StateDir(), source{Database: d, bumpRevision: ro.BumpRevision, initial: state.InitialState{
+	keys, err := buildState(ctx, *o, o.Dir().StateDir(), source{Database: d, alone: len(ro.Members) == 1, bumpRevision: ro.BumpRevision, initial: state.InitialState{
 		Origin: begin, Cluster: ro.Cluster, Local: ro.Local, Members: ro.Members,
 	}})
 	if err != nil {

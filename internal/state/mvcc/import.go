@@ -27,3 +27,17 @@ func AppendImportedKey(dst []byte, at Pos, tombstone bool, value []byte) (key []
 	}
 	return storage.AppendRecordKey(dst, unsafeString(r.key), int64(at.Rev), at.Sub), nil
 }
+
+// IsLarge reports whether a record is long enough to be stored apart from its key, where the feature level allows that.
+func IsLarge(record []byte) bool { return len(record) >= largeRecordBytes }
+
+// AppendImportedReference appends what the row of an imported record holds if the record is stored as a large one. key is the result
+// of AppendImportedKey.
+func AppendImportedReference(dst, key, record []byte) ([]byte, error) {
+	_, rev, sub, isRecord := storage.SplitRecordKey(key)
+	r, ok := decodeRecord(record)
+	if !isRecord || !ok {
+		return dst, ErrInvalidRecord
+	}
+	return appendRecord(storage.AppendReference(dst, rev, sub), r.key, nil, r.create, r.mod, r.version, r.lease), nil
+}
