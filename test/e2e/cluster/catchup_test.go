@@ -16,9 +16,9 @@ func TestReplaceMemberWithOneTransfer(t *testing.T) {
 	if !onKeelson() {
 		t.Skip("etcd sends another snapshot when its log has moved on")
 	}
-	storeBytes, logBytes := rounds(8, 1200)<<20, rounds(40, 1200)<<20
-	c := harness.StartCluster(t, harness.ClusterConfig{Size: 4, Proxied: true, Args: []string{
-		"--quota-backend-bytes", fmt.Sprint(8 << 30), "--snapshot-catchup-entries", "10",
+	storeBytes, logBytes := rounds(4, 1200)<<20, rounds(40, 1200)<<20
+	c := harness.StartCluster(t, harness.ClusterConfig{Size: 4, Args: []string{
+		"--quota-backend-bytes", fmt.Sprint(8 << 30), "--snapshot-catchup-entries", "10", "--snapshot-rate", fmt.Sprint(rounds(250, 10_000) << 10),
 	}})
 	fillStore(t, c, storeBytes)
 	voters := append(c.Followers(t), c.Leader(t))
@@ -34,7 +34,6 @@ func TestReplaceMemberWithOneTransfer(t *testing.T) {
 	load.WaitCalls(t, someCalls)
 
 	learner := c.Add(t, true)
-	throttle(c, learner, 64<<10)
 	c.Launch(t, learner)
 	harness.Eventually(t, harness.SettleTimeout, "the transfer begins", func() error {
 		if total(snapshotsInFlightMetric) == 0 {
@@ -42,6 +41,9 @@ func TestReplaceMemberWithOneTransfer(t *testing.T) {
 		}
 		return nil
 	})
+	if !*long { // a long transfer outlasts the writes by itself
+		learner.Pause(t)
+	}
 	bystander := voters[0]
 	if bystander.Metric(t, snapshotsInFlightMetric) > 0 {
 		bystander = voters[1]
@@ -55,7 +57,9 @@ func TestReplaceMemberWithOneTransfer(t *testing.T) {
 	<-time.After(3 * time.Second) // gives it the chance to do so
 	c.MoveLeader(t, bystander)
 	t.Logf("transfers under way at the change of the leader: %v", total(snapshotsInFlightMetric))
-	c.Proxy.Heal()
+	if !*long {
+		learner.Resume(t)
+	}
 
 	learner.WaitServing(t, joinTimeout)
 	c.WaitApplied(t, joinTimeout)

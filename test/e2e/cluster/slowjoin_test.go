@@ -133,7 +133,7 @@ func TestJoinKeepsLargeRecordsAndQuotas(t *testing.T) {
 	if err := os.WriteFile(key, []byte(base64.StdEncoding.EncodeToString([]byte(randomText(32)))), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	c := harness.StartCluster(t, harness.ClusterConfig{Size: 1, Args: []string{"--encryption-key", "file://" + key}})
+	c := harness.StartCluster(t, harness.ClusterConfig{Size: 1, Args: []string{"--encryption-key", "file://" + key, "--encrypt-data"}})
 	source, client, secret := c.Members[0], c.Client(t), rand.Text()
 	mustRun(t, source, "quota", "set", "app/", "--keys", "2")
 	for _, name := range []string{"app/a", "app/a", "app/b"} {
@@ -156,20 +156,23 @@ func TestJoinKeepsLargeRecordsAndQuotas(t *testing.T) {
 // TestJoinAcrossReleases lets this release fetch the state from that of feature level 5, and the other way round.
 func TestJoinAcrossReleases(t *testing.T) {
 	onlyLong(t)
-	old, present := harness.Level5Release().Server(t), harness.Programs(t).Server
-	c := harness.StartCluster(t, harness.ClusterConfig{Size: 2, Configure: func(_ int, o *harness.Options) { o.Binary = old }})
+	old := harness.Level5Release().Server(t)
+	c := harness.StartCluster(t, harness.ClusterConfig{Size: 2, Configure: func(place int, o *harness.Options) {
+		if place != 2 {
+			o.Binary = old
+		}
+	}})
 	fillStore(t, c, 8<<20)
-	join := func(binary string) *harness.Member {
+	join := func() *harness.Member {
 		m := c.Add(t, true)
-		m.SetBinary(binary)
 		c.StartWithin(t, m, joinTimeout)
 		c.Promote(t, m)
 		return m
 	}
-	upgraded := join(present)
+	upgraded := join()
 	c.Remove(t, c.Members[0])
 	c.MoveLeader(t, c.Members[1]) // it keeps the cluster at its level; a follower is the first source
-	last := join(old)
+	last := join()
 	t.Logf("snapshots sent by this release: %v", upgraded.Metric(t, snapshotsSentMetric))
 	c.CheckSameData(t, c.Members[1], upgraded, last)
 }
