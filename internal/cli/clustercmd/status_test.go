@@ -18,8 +18,8 @@ func TestStatusOutputFormats(t *testing.T) {
 		t.Errorf("exit %d: %s", code, errs)
 	}
 	clitest.CheckFacts(t, out, addr+" a1 leader", "Keelson 0.1.0 etcd 3.7.3", "revision 8", "5.0 MiB 1.5 KiB", "term 2 index 9 applied 9",
-		"file:///b up to date this member proven "+time.UnixMilli(1_800_000_000_000).Format(time.DateTime), "s3://c behind 2m5s full disk", "problem alarm:NOSPACE",
-		"catch-up 40 entries 3s")
+		"catch-up 40 entries 3s",
+		"file:///b up to date this member proven "+time.UnixMilli(1_800_000_000_000).Format(time.DateTime), "s3://c behind 2m5s full disk", "problem alarm:NOSPACE")
 	want := `{"endpoint":"` + addr + `","cluster_id":"c1","member_id":"a1","leader":"a1","version":"3.7.3","keelson_version":"0.1.0","revision":8,` +
 		`"db_size":5242880,"db_size_in_use":1500,"raft_term":2,"raft_index":9,"raft_applied_index":9,"problems":["memberID:161 alarm:NOSPACE"],` +
 		`"backups":[{"store":"file:///b","lag_seconds":0.3,"writing":true,"proven":"2027-01-15T08:00:00Z"},{"store":"s3://c","lag_seconds":125.9,"writing":false,"unproven":"full disk"}],` +

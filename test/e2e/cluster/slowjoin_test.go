@@ -157,22 +157,21 @@ func TestJoinKeepsLargeRecordsAndQuotas(t *testing.T) {
 func TestJoinAcrossReleases(t *testing.T) {
 	onlyLong(t)
 	old := harness.Level5Release().Server(t)
-	c := harness.StartCluster(t, harness.ClusterConfig{Size: 2, Configure: func(place int, o *harness.Options) {
-		if place != 2 {
+	c := harness.StartCluster(t, harness.ClusterConfig{Size: 1, Configure: func(place int, o *harness.Options) {
+		if place == 0 || place == 3 {
 			o.Binary = old
 		}
 	}})
 	fillStore(t, c, 8<<20)
-	join := func() *harness.Member {
+	for range 2 {
 		m := c.Add(t, true)
 		c.StartWithin(t, m, joinTimeout)
 		c.Promote(t, m)
-		return m
 	}
-	upgraded := join()
-	c.Remove(t, c.Members[0])
-	c.MoveLeader(t, c.Members[1]) // it keeps the cluster at its level; a follower is the first source
-	last := join()
-	t.Logf("snapshots sent by this release: %v", upgraded.Metric(t, snapshotsSentMetric))
-	c.CheckSameData(t, c.Members[1], upgraded, last)
+	last := c.Add(t, true)
+	c.Members[0].Stop(t) // it is no source now, and keeps the cluster at its level
+	c.StartWithin(t, last, joinTimeout)
+	c.Start(t, c.Members[0])
+	c.Promote(t, last)
+	c.CheckSameData(t, c.Members...)
 }
