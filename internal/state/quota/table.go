@@ -28,7 +28,7 @@ type Table struct {
 
 // Open reads the quotas of a state.
 func Open(r storage.Reader) (*Table, error) {
-	list, err := Read(r)
+	list, err := readRows(r)
 	if err != nil {
 		return nil, err
 	}
