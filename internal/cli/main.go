@@ -79,7 +79,30 @@ func newRoot() *cobra.Command {
 		root.AddCommand(c)
 	}
 	root.AddCommand(versionCommand())
+	usage := root.UsageFunc()
+	root.SetUsageFunc(func(c *cobra.Command) error {
+		if c.HasParent() {
+			return usage(c)
+		}
+		return listCommands(c)
+	})
 	return root
+}
+
+// listCommands is the usage of the program. It leaves out cobra's synopsis and flags, which say nothing here, to fit on a screen.
+func listCommands(root *cobra.Command) error {
+	text := ""
+	for _, g := range append(slices.Clone(root.Groups()), &cobra.Group{Title: "Additional Commands:"}) {
+		text += g.Title + "\n"
+		for _, c := range root.Commands() {
+			if c.GroupID == g.ID && !c.Hidden {
+				text += fmt.Sprintf("  %-*s %s\n", c.NamePadding(), c.Name(), c.Short)
+			}
+		}
+		text += "\n"
+	}
+	_, err := fmt.Fprintf(root.OutOrStderr(), "%sUse \"%s [command] --help\" for more information about a command.\n", text, root.Name())
+	return err
 }
 
 func versionCommand() *cobra.Command {

@@ -133,7 +133,7 @@ func Revision(text string) (int64, error) {
 			return n, nil
 		}
 	}
-	return 0, fmt.Errorf("%q is not a revision", text)
+	return 0, fmt.Errorf("%q is not a revision, which is a positive number", text)
 }
 
 // Revisions parses one revision, or the first and the last of several, such as 7-9.
