@@ -44,7 +44,7 @@ type recordStats struct {
 }
 
 func (s *recordStats) add(r mvcc.Row) {
-	if r.Delete {
+	if r.Delete || r.Large() {
 		return
 	}
 	s.bytes += int64(r.Value.Len)

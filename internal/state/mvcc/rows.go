@@ -20,6 +20,9 @@ type Row struct {
 	large  bool        // the record is stored as a large one
 }
 
+// Large reports whether the record is stored apart from its key, in the order of history.
+func (r Row) Large() bool { return r.large }
+
 // revision returns the row as package storage encodes it.
 func (r Row) revision() storage.Revision {
 	return storage.Revision{
