@@ -105,7 +105,7 @@ func durationUnit(name string) (time.Duration, error) {
 	case "w":
 		return 7 * Day, nil
 	case "M":
-		return 0, errors.New("M may be minutes or months; write m for minutes, or days such as 30d")
+		return 0, errors.New("the unit M may be minutes or months; write m for minutes, or days such as 30d")
 	case "mo", "y":
 		return 0, errors.New("months and years differ in length; write days, such as 30d or 365d")
 	}

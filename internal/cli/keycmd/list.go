@@ -109,8 +109,9 @@ func (l *listing) scan(ctx context.Context, x *cmdline.Connection) (more bool, _
 		if revision == 0 {
 			revision = page.Header.Revision
 		}
-		folder, ok := "", true
+		folder := ""
 		for _, kv := range page.Kvs {
+			var ok bool
 			if folder, ok = l.add(string(kv.Key), len(kv.Value)); !ok {
 				return true, nil
 			}
