@@ -3,6 +3,7 @@ package keelson_test
 import (
 	"context"
 	"errors"
+	"log/slog"
 	"net"
 	"os"
 	"path/filepath"
@@ -308,18 +309,32 @@ func TestClientSurvivesSnapshotTransfer(t *testing.T) {
 	for i := range 100 {
 		put(t, nodes[0].Client(), "k", strconv.Itoa(i))
 	}
+	cut := make(logSignal, 2)
 	for i := range 2 { // a node that closes writes its state out, and the next start cuts the log
 		members[i].ListenPeerURLs = nodes[i].Addrs().Peer
 		if err := nodes[i].Close(); err != nil {
 			t.Fatal(err)
 		}
+		members[i].Logger = slog.New(slog.NewTextHandler(cut, &slog.HandlerOptions{Level: slog.LevelDebug}))
 		start(t, members[i])
 	}
+	<-cut
+	<-cut
 	behind := start(t, members[2])
 	checkValue(t, behind.Client(), "k", "99")
 	if n := receivedSnapshots(t, metrics); n != 1 {
 		t.Errorf("%v snapshots were fetched, want 1", n)
 	}
+}
+
+// logSignal is a log that receives a token when a node has truncated its raft log.
+type logSignal chan struct{}
+
+func (s logSignal) Write(line []byte) (int, error) {
+	if strings.Contains(string(line), "truncated the raft log") {
+		s <- struct{}{}
+	}
+	return len(line), nil
 }
 
 // BenchmarkMemory measures the time until a node in memory serves.

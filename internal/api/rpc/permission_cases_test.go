@@ -312,6 +312,7 @@ func historyCases() map[string][]permissionCase {
 		"ChangesRequest.to":        requires(readK, &changes{Key: keyK, To: 1}),
 		"ChangesRequest.limit":     requires(readK, &changes{Key: keyK, Limit: 1}),
 		"ChangesRequest.keys_only": requires(readK, &changes{Key: keyK, KeysOnly: true}),
+		"ChangesRequest.touched":   requires(readK, &changes{Key: keyK, Touched: true}),
 
 		"UndoRequest.first": join(requires(anyCaller, &undo{}), requires(anyUser, &undo{First: future})),
 		"UndoRequest.last":  requires(anyUser, &undo{First: future, Last: future}),

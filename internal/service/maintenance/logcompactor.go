@@ -63,7 +63,7 @@ type LogCompactorOptions struct {
 	CatchingUp func() bool
 	// StartDelay is how long the log of a member with peers is left alone after a start, until it has heard who needs it.
 	StartDelay time.Duration
-	Logger     *slog.Logger // required with CatchingUp
+	Logger     *slog.Logger // required with CatchingUp or StartDelay
 	// CatchUp is how many applied entries are kept for members that are behind and not active, while the log has at most
 	// MaxCatchUpLogBytes. The log of a single member keeps none: a member that is added gets a snapshot.
 	CatchUp uint64
@@ -92,8 +92,14 @@ func NewLogCompactor(o LogCompactorOptions) *LogCompactor {
 // log exceeds MaxLogBytes because of unflushed entries, it requests a flush. It returns an error if the disk
 // fails.
 func (c *LogCompactor) Run(ctx context.Context) error {
-	if c.opts.StartDelay > 0 && c.hasPeers() && !c.short() && !ctxtime.Sleep(ctx, c.opts.StartDelay) {
-		return nil
+	if c.opts.StartDelay > 0 && c.hasPeers() && !c.short() {
+		if !ctxtime.Sleep(ctx, c.opts.StartDelay) {
+			return nil
+		}
+		if _, err := c.compact(); err != nil {
+			return err
+		}
+		c.opts.Logger.Debug("truncated the raft log after the start")
 	}
 	ticker := time.NewTicker(logCheckInterval)
 	defer ticker.Stop()
