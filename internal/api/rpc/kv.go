@@ -3,6 +3,7 @@ package rpc
 import (
 	"context"
 	"errors"
+	"sync"
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -22,6 +23,7 @@ type kvServer struct {
 	quotaChecker
 	usage    *usageRecorder
 	gate     *admission.Gate
+	readings sync.Pool // of *admission.Reading
 	replica  Replica
 	store    *mvcc.Store
 	counts   *metrics.MVCC
@@ -71,7 +73,8 @@ func (s *kvServer) rangeKeys(ctx context.Context, r *pb.RangeRequest) (p plan[ap
 	p.respond = func(_ state.Result, err error) (apicodec.Message, error) {
 		var res *mvcc.RangeResult
 		if err == nil {
-			memory := s.gate.Reading(ctx, 1)
+			memory := s.newReading(ctx)
+			defer s.readings.Put(memory)
 			if res, err = s.readRange(ctx, r, state.Query(r), memory); errors.Is(err, admission.ErrWouldWait) {
 				return nil, err
 			}
@@ -99,6 +102,16 @@ func (s *kvServer) waitReadIndex(ctx context.Context, serializable bool) error {
 		return nil
 	}
 	return s.replica.LinearizableReadNotify(ctx)
+}
+
+// newReading begins a response without an allocation.
+func (s *kvServer) newReading(ctx context.Context) *admission.Reading {
+	memory, ok := s.readings.Get().(*admission.Reading)
+	if !ok {
+		memory = new(admission.Reading)
+	}
+	*memory = *s.gate.Reading(ctx, 1)
+	return memory
 }
 
 // readRange reads a range as soon as there is memory for it.
