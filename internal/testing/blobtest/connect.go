@@ -5,18 +5,14 @@ import (
 	"net"
 	"net/http"
 	"net/http/httptest"
+	"sync"
 	"testing"
-
-	"google.golang.org/grpc/test/bufconn"
 
 	"github.com/keelson-db/keelson/internal/storage/blob"
 )
 
 // BucketName is the bucket in the URLs of a Proxy. A real server must have it.
 const BucketName = "backups"
-
-// pipeBytes is the buffer of a connection in memory.
-const pipeBytes = 32 << 10
 
 func bucketURL(endpoint string) string {
 	return "s3://" + BucketName + "?region=" + Region + "&endpoint=" + endpoint
@@ -36,13 +32,12 @@ func (p *Proxy) Listen(t *testing.T) string {
 // network and no keys from the environment.
 func (p *Proxy) Store(t *testing.T) blob.Store {
 	t.Helper()
-	pipes := bufconn.Listen(pipeBytes)
+	pipes := &pipeListener{conns: make(chan net.Conn), closed: make(chan struct{})}
 	server := &httptest.Server{Listener: pipes, Config: &http.Server{ //nolint:gosec // only the test connects
 		Handler: p, BaseContext: func(net.Listener) context.Context { return t.Context() },
 	}}
 	server.Start()
-	dial := func(ctx context.Context, _, _ string) (net.Conn, error) { return pipes.DialContext(ctx) }
-	transport := &http.Transport{DialContext: dial, DisableCompression: true}
+	transport := &http.Transport{DialContext: pipes.dial, DisableCompression: true}
 	t.Cleanup(func() {
 		transport.CloseIdleConnections()
 		server.CloseClientConnections()
@@ -54,3 +49,39 @@ func (p *Proxy) Store(t *testing.T) blob.Store {
 	}
 	return s
 }
+
+// pipeListener is a net.Listener whose connections are in memory.
+type pipeListener struct {
+	conns  chan net.Conn
+	closed chan struct{}
+	once   sync.Once
+}
+
+func (l *pipeListener) dial(context.Context, string, string) (net.Conn, error) {
+	client, server := net.Pipe()
+	select {
+	case l.conns <- server:
+		return client, nil
+	case <-l.closed:
+		return nil, net.ErrClosed
+	}
+}
+
+// Accept implements net.Listener.
+func (l *pipeListener) Accept() (net.Conn, error) {
+	select {
+	case c := <-l.conns:
+		return c, nil
+	case <-l.closed:
+		return nil, net.ErrClosed
+	}
+}
+
+// Close implements net.Listener.
+func (l *pipeListener) Close() error {
+	l.once.Do(func() { close(l.closed) })
+	return nil
+}
+
+// Addr implements net.Listener.
+func (l *pipeListener) Addr() net.Addr { return &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)} }

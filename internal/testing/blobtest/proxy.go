@@ -15,8 +15,6 @@ import (
 	"time"
 
 	"github.com/minio/minio-go/v7/pkg/signer"
-
-	"github.com/keelson-db/keelson/internal/base/ctxtime"
 )
 
 // The keys and the region that tests use with S3 servers.
@@ -157,7 +155,9 @@ func (p *Proxy) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 	r.Body = io.NopCloser(bytes.NewReader(body))
 	latency, habits, fault := p.admit(classify(r))
-	if !ctxtime.Sleep(r.Context(), latency) {
+	select {
+	case <-time.After(latency):
+	case <-r.Context().Done():
 		return
 	}
 	switch fault {

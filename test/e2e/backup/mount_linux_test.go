@@ -40,8 +40,8 @@ func TestUnmountedDirectory(t *testing.T) {
 	if err := unmount(); err != nil {
 		t.Fatal(err)
 	}
+	before := 0
 	for range 2 {
-		before := strings.Count(n.Log.String(), "is not mounted")
 		if r := backUp("1s"); r.Code == 0 {
 			t.Errorf("backup now succeeds: %s", r.Out)
 		}
@@ -52,6 +52,7 @@ func TestUnmountedDirectory(t *testing.T) {
 			return nil
 		})
 		n.Kill9(t)
+		before = strings.Count(n.Log.String(), "is not mounted") // the next process may report it as it starts
 		n.Restart(t)
 	}
 	if left, err := os.ReadDir(point); len(left) > 0 || err != nil {

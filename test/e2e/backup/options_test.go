@@ -151,7 +151,7 @@ func TestRestoreOptionPairs(t *testing.T) {
 // checkOptionsAreComplete fails if the help has a flag that is neither an option of the test nor one of all commands.
 func checkOptionsAreComplete(t *testing.T, help string, options []restoreOption) {
 	t.Helper()
-	common := []string{"--help", "--write-out", "--user", "--password", "--cacert", "--cert", "--key", "--insecure-skip-tls-verify"}
+	common := []string{"--help", "--write-out", "--user", "--password", "--cacert", "--cert", "--key", "--insecure-skip-tls-verify", "--context", "--dial-timeout"}
 	for _, m := range regexp.MustCompile(`(?m)^ +(?:-., )?(--[a-z-]+)`).FindAllStringSubmatch(help, -1) {
 		if !slices.Contains(common, m[1]) && !slices.ContainsFunc(options, func(o restoreOption) bool { return strings.Contains(o.flags, m[1]) }) {
 			t.Errorf("%s is missing in restoreOptions", m[1])
