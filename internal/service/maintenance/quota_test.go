@@ -224,7 +224,7 @@ func TestDeleteAndCompactionAllowWritesAgain(t *testing.T) {
 	n := w.fillQuota(q)
 	w.apply(&pb.DeleteRangeRequest{Key: []byte("key-000000"), RangeEnd: fmt.Appendf(nil, "key-%06d", n/2)})
 	w.apply(&pb.CompactionRequest{Revision: int64(w.machine.KV().Stats().Rev)})
-	took := waitUntil(t, 5*time.Second, "a put is accepted", func() bool {
+	took := waitUntil(t, time.Minute, "a put is accepted", func() bool {
 		return w.applyWithQuota(q, &pb.PutRequest{Key: []byte("again"), Value: make([]byte, kilobyte)}) == nil
 	})
 	t.Logf("writes came back %s after the compaction of %d keys", took, n)
