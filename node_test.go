@@ -309,17 +309,29 @@ func TestClientSurvivesSnapshotTransfer(t *testing.T) {
 	for i := range 100 {
 		put(t, nodes[0].Client(), "k", strconv.Itoa(i))
 	}
-	cut := make(logSignal, 2)
-	for i := range 2 { // a node that closes writes its state out, and the next start cuts the log
+	for i := range 2 { // a node that closes writes its state out
 		members[i].ListenPeerURLs = nodes[i].Addrs().Peer
 		if err := nodes[i].Close(); err != nil {
 			t.Fatal(err)
 		}
-		members[i].Logger = slog.New(slog.NewTextHandler(cut, &slog.HandlerOptions{Level: slog.LevelDebug}))
-		start(t, members[i])
 	}
+	// Without a quorum the first node knows of no follower, and cuts its log. Then it leads.
+	cut := make(logSignal, 1)
+	members[0].Logger = slog.New(slog.NewTextHandler(cut, &slog.HandlerOptions{Level: slog.LevelDebug}))
+	first, err := keelson.Start(t.Context(), members[0])
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = first.Close() })
 	<-cut
-	<-cut
+	second := start(t, members[1]).Client()
+	status, err := first.Client().Status(t.Context(), "")
+	if err == nil && status.Leader != status.Header.MemberId {
+		_, err = second.MoveLeader(t.Context(), status.Header.MemberId)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
 	behind := start(t, members[2])
 	checkValue(t, behind.Client(), "k", "99")
 	if n := receivedSnapshots(t, metrics); n != 1 {

@@ -79,24 +79,21 @@ lease grant x`) {
 	compareOutput(t, stock, link, nil)
 }
 
-// TestKeyCommandsMatchEtcdctl compares "keelson get" with "etcdctl get" and so on.
+// TestKeyCommandsMatchEtcdctl compares "keelson get" with "etcdctl get" and so on. Help, unknown flags and the log line
+// of a refused request differ on purpose: see commandline_test.go.
 func TestKeyCommandsMatchEtcdctl(t *testing.T) {
 	t.Parallel()
 	keelsonOnly(t, "a real etcd has no such commands")
 	n := harness.Start(t, harness.Options{})
 	for _, step := range commandLines(`put a 1
 put a 1 --prev-kv
-put ab 3 --lease 1
 put ab
 put
 get a --prefix
 get a --prefix -w table
 get a -w fields --hex
 get a --prefix --keys-only --sort-by CREATE --order DESCEND
-get --pref a
 get nothing
-get --help
-watch --help
 watch
 __complete get --pref
 __complete watch a --pr
