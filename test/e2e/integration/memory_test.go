@@ -70,8 +70,8 @@ func TestMemoryLimit(t *testing.T) {
 	if text := must(n.Get("/metrics"))(t); !strings.Contains(text, `keelson_memory_dropped_total{pool="reads"} 1`) {
 		t.Error("the metrics do not count the stalled client")
 	}
-	for command, want := range map[string]string{"top": "--memory-limit, for reads", "doctor": "the client had stalled: 1."} {
-		if r := harness.Run(t, harness.SettleTimeout, "", nil, keelson(t), command, "--endpoints", n.URL()); !strings.Contains(r.Out, want) {
+	for command, want := range map[string]string{"top --once": "--memory-limit, for reads", "doctor": "the client had stalled: 1."} {
+		if r := harness.Run(t, harness.SettleTimeout, "", nil, keelson(t), strings.Fields(command+" --endpoints "+n.URL())...); !strings.Contains(r.Out, want) {
 			t.Errorf("keelson %s lacks %q:\n%s%s", command, want, r.Out, r.Err)
 		}
 	}
