@@ -181,6 +181,7 @@ func (c *testCluster) corruptState(i int, key string) {
 // TestDivergedMemberStopsAndRejoins changes the state of one member. The member must log the key that differs, raise
 // the CORRUPT alarm and stop. It must stop again after a restart, and work again after it has rejoined with a snapshot.
 func TestDivergedMemberStopsAndRejoins(t *testing.T) {
+	t.Parallel()
 	c := newTestCluster(t)
 	const odd = 2
 	for i := range c.members {

@@ -103,11 +103,14 @@ func (t *transfer) connect(ctx context.Context) error {
 		case last != nil:
 			return t.compareTotals(last)
 		}
+		received := t.received
+		received.add(0, raw) // before it is written: a vfs.File may change what it is given
 		rows, err := eachRow(raw, t.add)
 		if err != nil {
 			return err
 		}
-		t.received.add(rows, raw)
+		received.rows += rows
+		t.received = received
 		t.report()
 		if err := t.checkDiskSpace(); err != nil {
 			return err
