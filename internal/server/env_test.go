@@ -29,7 +29,7 @@ func TestListenErrorsHaveHints(t *testing.T) {
 		{"http://" + taken.Addr().String(), nil, "stop the process"},
 		{"http://192.0.2.1:2379", nil, "0.0.0.0"},
 		{"http://127.0.0.1:79", refused, "1024"},
-		{"unix:///root/k.sock", refused, "may not write"},
+		{"unix:///run/k.sock", refused, "may not write"},
 		{"unix://" + t.TempDir() + "/none/k.sock", nil, "does not exist"},
 		{"unix://" + t.TempDir() + "/" + strings.Repeat("k", 200), nil, "; correct --flag"},
 	} {
