@@ -122,6 +122,12 @@ func memberCases(t *testing.T) []ruleCase {
 			f.Members[2].Status, f.Members[2].Last, f.Members[2].Err = nil, nil, errors.New("timeout\nhint")
 		},
 			"member-unreachable-from-here warning likely m3", "it is connected to m1 and m2: timeout."},
+		{"the leader has not noticed yet that it is alone", func(f *Facts) {
+			f.Members[0].measure(t, `etcd_network_active_peers{Remote="2"} 0`, `etcd_network_active_peers{Remote="3"} 0`)
+			for _, m := range f.Members[1:] {
+				m.Status, m.Last, m.Err = nil, nil, errors.New("connection refused")
+			}
+		}, "member-down critical certain m2; member-down critical certain m3", "m2 is down: connection refused."},
 		{"no status, but metrics", func(f *Facts) {
 			f.Members[1].Status, f.Members[1].Err = nil, errors.New("timeout")
 			f.Members[0].measure(t, `etcd_network_active_peers{Remote="2"} 0`)

@@ -68,14 +68,26 @@ func silent(f *Facts, m *Member) []Finding {
 	if len(without) == 0 {
 		certainty = Likely
 	}
+	severity := Warning
+	if f.leader() != nil && f.quorumIsDown() { // a leader takes up to two election timeouts to notice; then no-leader says it
+		severity = Critical
+	}
 	return []Finding{{
-		ID: "member-down", Severity: Warning, Certainty: certainty, Members: names([]*Member{m}),
+		ID: "member-down", Severity: severity, Certainty: certainty, Members: names([]*Member{m}),
 		Happened: fmt.Sprintf("%s is down: %s.", m, reason(m.Err)),
 		Meaning:  f.remainingFailures(),
 		Advice: "Read the last line of its log and start it again with the same flags. If its machine is lost, remove the member " +
 			"and let a new one join.",
 		Command: "keelson member remove " + m.String(), needsLeader: true,
 	}}
+}
+
+// quorumIsDown reports whether half of the voters or more neither answer nor are connected to a member that does.
+func (f *Facts) quorumIsDown() bool {
+	down := slices.DeleteFunc(f.voters(), func(m *Member) bool {
+		return m.Status != nil || m.Last != nil || slices.ContainsFunc(f.measured(), func(other *Member) bool { return other.connected(m) })
+	})
+	return 2*len(down) >= len(f.voters())
 }
 
 // reason returns the first line of an error. The others are advice for the commands that want to use the member.
