@@ -15,6 +15,7 @@ import (
 	"github.com/keelson-db/keelson/internal/state/lease"
 	"github.com/keelson-db/keelson/internal/state/membership"
 	"github.com/keelson-db/keelson/internal/state/mvcc"
+	"github.com/keelson-db/keelson/internal/state/quota"
 	"github.com/keelson-db/keelson/internal/state/rbac"
 	"github.com/keelson-db/keelson/internal/storage"
 )
@@ -50,6 +51,7 @@ type ImportedState struct {
 	Removed   []membership.ID
 	Leases    []lease.Lease
 	Auth      rbac.InitialData
+	Quotas    []quota.Quota // only from level command.Quotas on
 	Alarms    []*pb.AlarmMember
 	Downgrade string // target version of an enabled downgrade; empty if there is none
 }
@@ -80,6 +82,7 @@ func (i *ImportedState) write(b *storage.Batch) {
 	membership.WriteRemoved(b, i.Removed)
 	lease.WriteInitial(b, i.Leases)
 	rbac.WriteInitial(b, i.Auth)
+	quota.WriteInitial(b, i.Quotas)
 	if i.Downgrade != "" {
 		b.Set(storage.MetaKey(nil, storage.MetaDowngrade), []byte(i.Downgrade))
 	}

@@ -11,6 +11,9 @@ import (
 // Quotas returns the quotas that are applied and visible.
 func (m *Machine) Quotas() *quota.View { return m.quotas.View() }
 
+// Quotas reads the quotas.
+func (v *View) Quotas() ([]quota.Quota, error) { return quota.Read(v.reader) }
+
 // setQuota changes a quota. A small prefix is counted at once.
 func (m *Machine) setQuota(r *keelsonpb.SetQuotaRequest) error {
 	if err := m.quotas.Set(m.batch, r); err != nil {

@@ -52,18 +52,19 @@ func (s *snapshotServer) send(_ *pb.SnapshotRequest, stream grpc.ServerStream) e
 	if err != nil {
 		return err
 	}
-	size := file.Size()
-	s.log.Info("sending database snapshot to client", "total-bytes", size, "storage-version", versions.Storage)
-	if n := s.machine.Quotas().Len(); n > 0 {
-		s.log.Warn(`a snapshot in etcd's format has no quotas: after restoring it, set them again with "keelson quota set"`, "quotas", n)
+	appendix, err := file.Appendix()
+	if err != nil {
+		return errors.Join(err, file.Close())
 	}
+	size := file.Size() + int64(len(appendix))
+	s.log.Info("sending database snapshot to client", "total-bytes", size, "storage-version", versions.Storage)
 	ctx, cancel := context.WithCancelCause(stream.Context())
 	defer cancel(nil)
 	out := &snapshotWriter{
 		stream: stream, remaining: size, version: []byte(versions.Storage), sum: sha256.New(), start: start,
 	}
 	done := make(chan error, 1)
-	go func() { done <- errors.Join(out.write(ctx, file), file.Close()) }()
+	go func() { done <- errors.Join(out.write(ctx, file, appendix), file.Close()) }()
 	if err := s.waitSent(ctx, out, done); err != nil {
 		cancel(err)
 		return err
@@ -118,9 +119,12 @@ type snapshotWriter struct {
 	pendingSince atomic.Int64
 }
 
-// write sends the file and then its checksum.
-func (c *snapshotWriter) write(ctx context.Context, f *etcdsnapshot.File) error {
+// write sends the file, its appendix and then their checksum.
+func (c *snapshotWriter) write(ctx context.Context, f *etcdsnapshot.File, appendix []byte) error {
 	if err := f.Write(ctx, c); err != nil {
+		return err
+	}
+	if _, err := c.Write(appendix); err != nil {
 		return err
 	}
 	if err := c.flush(); err != nil {

@@ -211,6 +211,7 @@ type restored struct {
 	Members   int     `json:"members,omitempty"`
 	Revision  int64   `json:"revision"`
 	Bytes     *int64  `json:"bytes,omitempty"`
+	Quotas    int     `json:"quotas,omitempty"` // of a snapshot file
 	Seconds   float64 `json:"seconds"`
 	Until     string  `json:"last_write,omitempty"` // if a continuous backup was restored
 
@@ -224,6 +225,9 @@ func (r *Restorer) print(out *cmdline.Printer, plan bootstrap.Plan, done etcdimp
 	}
 	facts := restored{Revision: done.Revision, Seconds: done.Took.Seconds(), Until: cmdline.FormatTime(until), Before: r.backup.changeEntry()}
 	text, took := fmt.Sprintf("Restored revision %d%s into %s", done.Revision, cmdline.WrittenAt(until), r.target()), done.Took.Round(time.Millisecond)
+	if facts.Quotas = done.Quotas; done.Quotas > 0 {
+		text = fmt.Sprintf("Quotas restored: %d.\n%s", done.Quotas, text)
+	}
 	if r.datastore.log != nil {
 		facts.Datastore = r.target()
 		return out.Result(fmt.Sprintf("%s, in %s.\nStart servers above it with: %s", text, took, r.startCommand()), facts)

@@ -14,6 +14,7 @@ import (
 	"github.com/keelson-db/keelson/internal/state"
 	"github.com/keelson-db/keelson/internal/state/lease"
 	"github.com/keelson-db/keelson/internal/state/membership"
+	"github.com/keelson-db/keelson/internal/state/quota"
 	"github.com/keelson-db/keelson/internal/state/rbac"
 	"github.com/keelson-db/keelson/internal/storage"
 	"github.com/keelson-db/keelson/internal/storage/datadir"
@@ -154,6 +155,7 @@ type source struct {
 	initial      state.InitialState // buildState sets its fields LogID and Imported
 	alone        bool               // no other member imports this data
 	bumpRevision int64              // added to the newest revision, up to which everything then counts as compacted; 0 for no change
+	quotas       []quota.Quota      // of a backup snapshot
 }
 
 // buildState loads the database into the state and returns the state of the keys' history.
@@ -168,7 +170,7 @@ func buildState(ctx context.Context, o Options, dir string, s source) (keys stat
 		return keys, err
 	}
 	s.initial.LogID, s.initial.Imported = o.LogID, convertTables(s.Metadata, s.initial.Members)
-	s.initial.Imported.Level, s.initial.Imported.Keys = s.level(), keys
+	s.initial.Imported.Level, s.initial.Imported.Keys, s.initial.Imported.Quotas = s.level(), keys, s.quotas
 	return keys, state.Create(e, s.initial)
 }
 

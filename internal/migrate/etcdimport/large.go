@@ -13,7 +13,10 @@ import (
 
 // level returns the feature level at which the cluster begins. A sole member has no other release to agree with.
 func (s source) level() uint32 {
-	if s.alone {
+	switch {
+	case len(s.quotas) > 0: // a release without quotas would accept writes that the other members refuse
+		return command.Quotas
+	case s.alone:
 		return command.LargeRecords
 	}
 	return importLevel

@@ -14,6 +14,7 @@ import (
 	"github.com/keelson-db/keelson/internal/migrate/etcddir"
 	"github.com/keelson-db/keelson/internal/state"
 	"github.com/keelson-db/keelson/internal/state/membership"
+	"github.com/keelson-db/keelson/internal/state/quota"
 	"github.com/keelson-db/keelson/internal/storage"
 	"github.com/keelson-db/keelson/internal/storage/datadir"
 	"github.com/keelson-db/keelson/internal/storage/raftlog"
@@ -50,6 +51,7 @@ type RestoreOptions struct {
 type RestoreResult struct {
 	Revision int64
 	Bytes    int64 // size of the file's database
+	Quotas   int   // how many the file has
 	Took     time.Duration
 }
 
@@ -70,16 +72,29 @@ func Restore(ctx context.Context, o Options, ro RestoreOptions) (r RestoreResult
 		return r, err
 	}
 	defer func() { err = errors.Join(err, d.Close()) }()
+	quotas, err := readQuotas(d)
+	if err != nil {
+		return r, fmt.Errorf("restore %s: %w", ro.File, err)
+	}
 	var keys state.ImportedHistory
 	err = o.CreateDataDir(func() (err error) {
-		keys, err = o.restoreVerified(ctx, d, sum, ro)
+		keys, err = o.restoreVerified(ctx, source{Database: d, quotas: quotas}, sum, ro)
 		return err
 	})
 	if err != nil {
 		return r, err
 	}
 	o.Progress.finish()
-	return RestoreResult{Revision: int64(keys.Rev), Bytes: d.Size(), Took: time.Since(started)}, nil
+	return RestoreResult{Revision: int64(keys.Rev), Bytes: d.Size(), Quotas: len(quotas), Took: time.Since(started)}, nil
+}
+
+// readQuotas returns the quotas of a backup snapshot. One of etcd has none.
+func readQuotas(d *etcddir.Database) ([]quota.Quota, error) {
+	appendix, err := d.Appendix()
+	if err != nil {
+		return nil, err
+	}
+	return quota.Decode(appendix)
 }
 
 // CreateDataDir creates the data directory of a member: build writes its state and its log. The data directory and the log
@@ -98,7 +113,7 @@ func (o *Options) CreateDataDir(build func() error) (err error) {
 }
 
 // restoreVerified restores a database while it verifies the checksum of its file.
-func (o *Options) restoreVerified(ctx context.Context, d *etcddir.Database, sum etcddir.Snapshot, ro RestoreOptions) (keys state.ImportedHistory, err error) {
+func (o *Options) restoreVerified(ctx context.Context, s source, sum etcddir.Snapshot, ro RestoreOptions) (keys state.ImportedHistory, err error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	verified := make(chan error, 1)
@@ -111,7 +126,7 @@ func (o *Options) restoreVerified(ctx context.Context, d *etcddir.Database, sum 
 		}
 		verified <- err
 	}()
-	keys, err = o.buildRestored(ctx, d, ro)
+	keys, err = o.buildRestored(ctx, s, ro)
 	// If the checksum is wrong, it is the cause of any other error.
 	if wrong := <-verified; wrong != nil {
 		err = wrong
@@ -124,12 +139,12 @@ func (o *Options) restoreVerified(ctx context.Context, d *etcddir.Database, sum 
 
 // buildRestored writes the state and the log. As in a member restored by etcd, the log begins after one entry
 // per member.
-func (o *Options) buildRestored(ctx context.Context, d *etcddir.Database, ro RestoreOptions) (state.ImportedHistory, error) {
-	d.Removed = nil // they belong to another cluster
+func (o *Options) buildRestored(ctx context.Context, s source, ro RestoreOptions) (state.ImportedHistory, error) {
+	s.Removed = nil // they belong to another cluster
 	begin := state.Position{Index: uint64(len(ro.Members)), Term: 1}
-	keys, err := buildState(ctx, *o, o.Dir().StateDir(), source{Database: d, alone: len(ro.Members) == 1, bumpRevision: ro.BumpRevision, initial: state.InitialState{
-		Origin: begin, Cluster: ro.Cluster, Local: ro.Local, Members: ro.Members,
-	}})
+	s.alone, s.bumpRevision = len(ro.Members) == 1, ro.BumpRevision
+	s.initial = state.InitialState{Origin: begin, Cluster: ro.Cluster, Local: ro.Local, Members: ro.Members}
+	keys, err := buildState(ctx, *o, o.Dir().StateDir(), s)
 	if err != nil {
 		return keys, err
 	}

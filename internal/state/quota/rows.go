@@ -17,12 +17,14 @@ const (
 	prefixRow, userRow = "p", "u"
 )
 
-func rowKey(s Subject) []byte {
+func rowName(s Subject) string {
 	if s.User != "" {
-		return storage.MetaKey(nil, storage.MetaQuotas+userRow+s.User)
+		return userRow + s.User
 	}
-	return storage.MetaKey(nil, storage.MetaQuotas+prefixRow+s.Prefix)
+	return prefixRow + s.Prefix
 }
+
+func rowKey(s Subject) []byte { return storage.MetaKey(nil, storage.MetaQuotas+rowName(s)) }
 
 // numbers returns the numbers of a row, in their order.
 func (q *Quota) numbers() [12]*int64 {
@@ -65,7 +67,8 @@ func decodeRow(name, value []byte) (q Quota, err error) {
 	return q, row.End()
 }
 
-func readRows(r storage.Reader) (list []Quota, err error) {
+// Read reads the quotas of a state, in the order of View.List.
+func Read(r storage.Reader) (list []Quota, err error) {
 	lower, upper := storage.MetaKey(nil, storage.MetaQuotas), storage.MetaKey(nil, storage.MetaQuotas+"\xff")
 	it, err := r.Iter(lower, upper)
 	if err != nil {
@@ -80,4 +83,32 @@ func readRows(r storage.Reader) (list []Quota, err error) {
 		return nil, fmt.Errorf("read the quotas: %w", err)
 	}
 	return list, nil
+}
+
+// WriteInitial writes the quotas of a state that has the keys which they have counted.
+func WriteInitial(b *storage.Batch, list []Quota) {
+	for _, q := range list {
+		b.Set(rowKey(q.Subject), q.row())
+	}
+}
+
+// Encode returns quotas as a backup snapshot holds them: the name and the value of each row, as texts.
+func Encode(list []Quota) (encoded []byte) {
+	for _, q := range list {
+		encoded = storage.AppendText(storage.AppendText(encoded, rowName(q.Subject)), q.row())
+	}
+	return encoded
+}
+
+// Decode is the inverse of Encode.
+func Decode(encoded []byte) (list []Quota, err error) {
+	rows := storage.NewRowReader("quotas", nil, encoded)
+	for rows.More() {
+		q, err := decodeRow([]byte(rows.Text()), []byte(rows.Text()))
+		if err != nil {
+			return nil, err
+		}
+		list = append(list, q)
+	}
+	return list, rows.End()
 }

@@ -28,7 +28,7 @@ type Table struct {
 
 // Open reads the quotas of a state.
 func Open(r storage.Reader) (*Table, error) {
-	list, err := readRows(r)
+	list, err := Read(r)
 	if err != nil {
 		return nil, err
 	}
