@@ -73,7 +73,8 @@ func joinCommand() *cobra.Command {
 		Long: "Start a server that joins a running cluster. ADDRESS is the peer address of any member; give\n" +
 			"several in case one does not respond.\n\n" +
 			"With an empty data directory the server is added to the cluster as a learner, fetches the state\n" +
-			"from a member, and becomes a voter when it has caught up. With data it just starts.\n\n" +
+			"from a member, and becomes a voter when it has caught up. With data it just starts.\n" +
+			"With --read-replica it serves clients and never becomes a voter.\n\n" +
 			"All flags are those of the server: see \"keelson server --help\". If the peer port uses TLS without\n" +
 			"client certificates, or plain text while authentication is enabled, add a token from\n" +
 			"\"keelson join-token\" with --join-token.",

@@ -40,6 +40,10 @@ type Cluster struct {
 	Join []string
 	// JoinToken is the token for Join, or empty.
 	JoinToken string
+	// ReadReplica makes this member join as a read replica.
+	ReadReplica bool
+	// ReadReplicaRemoveAfter is the time after which the leader removes a read replica that is gone; 0 disables that.
+	ReadReplicaRemoveAfter time.Duration
 	// AutoRejoin lets a member that has lost its data join again as a learner.
 	AutoRejoin bool
 	// PeerTLS configures TLS between members. With PeerAutoTLS the server creates the certificate, which is not named
@@ -138,11 +142,26 @@ func (c *Config) validateCluster(raw *rawFlags) (err error) {
 	if c.Join, err = c.readJoin(raw); err != nil {
 		return err
 	}
+	if err := c.validateReadReplica(); err != nil {
+		return err
+	}
 	if c.FeatureGates["SetMemberLocalAddr"] {
 		c.chooseLocalAddress()
 	}
 	if c.Name == defaultName && c.JoinsExisting() {
 		c.warnf("--name is not set, so this member is called %q like every member without a name: it may use an entry of --initial-cluster that belongs to another member.", defaultName)
+	}
+	return nil
+}
+
+// validateReadReplica validates the flags about read replicas.
+func (c *Config) validateReadReplica() error {
+	switch least := minDeadElections * c.ElectionTimeout; {
+	case c.ReadReplica && len(c.Join) == 0 && c.Datastore == "":
+		return errors.New(`--read-replica needs a cluster to join: start it with "keelson join ADDRESS --read-replica"`)
+	case c.ReadReplicaRemoveAfter != 0 && c.ReadReplicaRemoveAfter < least:
+		return fmt.Errorf("--read-replica-remove-after=%v would remove a replica that is being restarted: use at least %d election timeouts (%v), or 0 to remove none",
+			c.ReadReplicaRemoveAfter, minDeadElections, least)
 	}
 	return nil
 }

@@ -15,7 +15,7 @@ func TestClusterDefaultsMatchEtcd(t *testing.T) {
 	got := fmt.Sprintf("%+v", c.Cluster)
 	want := "{DiscoverySRV: DiscoverySRVName: Discovery:{Endpoints:[] Token: DialTimeout:2s RequestTimeout:5s KeepAliveTime:2s KeepAliveTimeout:6s " +
 		"CertFile: KeyFile: TrustedCAFile: ServerName: InsecureTransport:true InsecureSkipVerify:false User: Password: AuthToken:} " +
-		"Join:[] JoinToken: AutoRejoin:false " + fmt.Sprintf("PeerTLS:%+v", c.PeerTLS) + " PeerAutoTLS:false PeerLocalAddress:invalid IP " +
+		"Join:[] JoinToken: ReadReplica:false ReadReplicaRemoveAfter:24h0m0s AutoRejoin:false " + fmt.Sprintf("PeerTLS:%+v", c.PeerTLS) + " PeerAutoTLS:false PeerLocalAddress:invalid IP " +
 		"RaftReadTimeout:5s RaftWriteTimeout:5s ForceNewCluster:false StrictReconfigCheck:true MaxLearners:1 InitialElectionTickAdvance:true " +
 		"SnapshotCatchUpEntries:5000 SnapshotRate:0 CompareInterval:10s " +
 		"LeaderPriority:0 LeaderLeaseReads:false AutopilotPromote:false AutopilotRemoveDeadAfter:0s Backups:[] BackupRetention:[{Age:168h0m0s Step:0s}] BackupVerify:0s}"
@@ -36,7 +36,8 @@ func TestClusterFlags(t *testing.T) {
 		t.Errorf("%s %s", got, c.InitialClusterState)
 	}
 	want := Cluster{
-		Discovery: c.Discovery, PeerTLS: c.PeerTLS, RaftReadTimeout: 9 * time.Second, RaftWriteTimeout: 5 * time.Second, ForceNewCluster: true, MaxLearners: 3,
+		ReadReplicaRemoveAfter: 24 * time.Hour,
+		Discovery:              c.Discovery, PeerTLS: c.PeerTLS, RaftReadTimeout: 9 * time.Second, RaftWriteTimeout: 5 * time.Second, ForceNewCluster: true, MaxLearners: 3,
 		SnapshotCatchUpEntries: 7, SnapshotRate: 1_000_000, AutoRejoin: true, LeaderPriority: -5, LeaderLeaseReads: true,
 		AutopilotPromote: true, AutopilotRemoveDeadAfter: time.Hour, BackupRetention: backup.Retention{{Age: 7 * 24 * time.Hour}, {Age: 30 * 24 * time.Hour, Step: 24 * time.Hour}}, BackupVerify: 24 * time.Hour,
 	}
@@ -151,6 +152,9 @@ func TestInvalidClusterSettingsAreRejected(t *testing.T) {
 		{"--join=a", `--join: "a" is not the address of a member, as in 10.0.0.1:2380 or https://10.0.0.1:2380: URL address does not have the form "host:port": http://a`},
 		{"--join=:1", `--join: ":1" is not the address of a member, as in 10.0.0.1:2380 or https://10.0.0.1:2380: unexpected empty host (http://:1)`},
 		{"--max-learners=-1", "membership: too many learner members in cluster"},
+		{"--read-replica", `--read-replica needs a cluster to join: start it with "keelson join ADDRESS --read-replica"`},
+		{"--read-replica-remove-after=9s", "--read-replica-remove-after=9s would remove a replica that is being restarted: " +
+			"use at least 10 election timeouts (10s), or 0 to remove none"},
 		{"--leader-priority=1001", "--leader-priority=1001 is not between -1000 and 1000"},
 		{"--leader-priority=-1001", "--leader-priority=-1001 is not between -1000 and 1000"},
 		{"--compare-interval=999ms", "--compare-interval=999ms is below 1s: use 0 to disable the comparison"},

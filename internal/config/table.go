@@ -118,6 +118,8 @@ func clusterOptions(c *Config, raw *rawFlags) []option {
 		{supported, boolean(&c.ForceNewCluster), "force-new-cluster", "false", "", "Make this member, with its data, the only one of its cluster. Use it once, after a majority of the members is lost; \"keelson recover\" is safer, because it compares the members that are left.", ""},
 		{keelsonOnly, unsplit(&raw.join), "join", "", "", "Peer addresses of a running cluster, separated by commas. At the first start, this member asks one of them to be added to the cluster.", ""},
 		{keelsonOnly, text(&c.JoinToken), "join-token", "", "", "Token for --join, from \"keelson join-token\".", ""},
+		{keelsonOnly, boolean(&c.ReadReplica), "read-replica", "false", "", "Join as a read replica: a member that serves the whole API, never votes and never delays the cluster.", ""},
+		{keelsonOnly, duration(&c.ReadReplicaRemoveAfter), "read-replica-remove-after", "24h", "", "Time after which the leader removes a read replica that is gone; at least 10 election timeouts. 0 disables it. Set it on the voters.", ""},
 		{keelsonOnly, boolean(&c.AutoRejoin), "auto-rejoin", "false", "", "Let a member whose data is lost or differs from the cluster's set its data aside and join again as a learner.", ""},
 		{keelsonOnly, integer(&c.LeaderPriority), "leader-priority", "0", "", "Rank of this member as a leader, from -1000 to 1000. The leader transfers leadership to an up-to-date voter with a higher number.", ""},
 		{keelsonOnly, boolean(&c.LeaderLeaseReads), "leader-lease-reads", "false", "", "Let the leader answer linearizable reads without asking the other members while its lease lasts. This relies on clocks that run at about the same speed. Set it on all members.", ""},

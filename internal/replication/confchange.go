@@ -20,7 +20,7 @@ type ConfChange struct {
 func EncodeConfChange(id uint64, c command.MemberChange) ([]byte, error) {
 	kind := raftpb.ConfChangeAddNode
 	switch c.Kind {
-	case command.AddLearner:
+	case command.AddLearner, command.AddReplica:
 		kind = raftpb.ConfChangeAddLearnerNode
 	case command.RemoveMember:
 		kind = raftpb.ConfChangeRemoveNode

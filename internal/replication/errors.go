@@ -23,6 +23,8 @@ var (
 	ErrStopping = errors.New("server is stopping")
 	// ErrNotLeader means that only the leader can do this, and this member does not lead.
 	ErrNotLeader = errors.New("not leader")
+	// ErrCutOff means that this member is a read replica that reaches no leader. Reads end with it, too.
+	ErrCutOff = errors.New("this read replica is cut off from the leader")
 	// ErrLevelTooLow means that the release of at least one member does not support the command yet.
 	ErrLevelTooLow = errors.New("not every member runs a release that supports this request yet: finish the upgrade of the cluster and try again")
 )

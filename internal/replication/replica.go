@@ -58,6 +58,7 @@ type Status struct {
 	Applied uint64
 	Role    string // in raft's terms: StateLeader, StateFollower, ...
 	Pending int    // proposals waiting for their result
+	CutOff  bool   // this member is a read replica that answers with ErrCutOff
 }
 
 // StateStalled returns an error if a write to the state's files has taken too long.

@@ -13,6 +13,7 @@ import (
 	"github.com/keelson-db/keelson/internal/api/rpc"
 	"github.com/keelson-db/keelson/internal/replication"
 	"github.com/keelson-db/keelson/internal/server/bootstrap"
+	"github.com/keelson-db/keelson/internal/state/command"
 	"github.com/keelson-db/keelson/internal/state/membership"
 )
 
@@ -22,7 +23,7 @@ var errReplacedMemberActive = errors.New("the member to be replaced is connected
 // promotePause is the time between two requests of a learner to become a voter.
 const promotePause = time.Second
 
-// handleJoin adds a new member as a learner. If a member has lost its data, handleJoin removes it and adds it again.
+// handleJoin adds a new member as a learner or a read replica. If a member has lost its data, handleJoin removes it and adds it again.
 func (ms *members) handleJoin(ctx context.Context, r bootstrap.JoinRequest) (bootstrap.JoinResponse, error) {
 	if ms.requiresJoinToken() && !ms.joinTokens.check(r.Secret) {
 		return bootstrap.JoinResponse{}, bootstrap.ErrInvalidToken
@@ -37,15 +38,35 @@ func (ms *members) handleJoin(ctx context.Context, r bootstrap.JoinRequest) (boo
 		}
 	}
 	id, asked := ms.findPendingMember(r.PeerURLs)
+	if asked && members.IsReplica(id) != r.Replica {
+		return bootstrap.JoinResponse{}, fmt.Errorf("member %[1]x was added at these peer URLs as another kind of member and has not started: "+
+			`add or drop --read-replica, or run "keelson member remove %[1]x" first`, uint64(id))
+	}
 	if !asked {
-		added, err := ms.membership.AddLearner(ctx, slices.Clone(r.PeerURLs))
-		if err != nil {
+		var err error
+		if id, err = ms.addJoiner(ctx, r); err != nil {
 			return bootstrap.JoinResponse{}, joinError(err)
 		}
-		id = membership.ID(added)
-		ms.log.Info("added a new member as a learner", "member", hex(added), "name", r.Name, "peer-urls", r.PeerURLs)
 	}
-	return bootstrap.JoinResponse{Cluster: members.ClusterID(), Local: id, Members: members.List()}, nil
+	leader := membership.ID(ms.replica.Status().Leader)
+	return bootstrap.JoinResponse{Cluster: members.ClusterID(), Local: id, Members: members.List(), Leader: leader}, nil
+}
+
+// addJoiner adds the member of a request.
+func (ms *members) addJoiner(ctx context.Context, r bootstrap.JoinRequest) (membership.ID, error) {
+	add, kind := ms.membership.AddLearner, "learner"
+	if r.Replica {
+		add, kind = ms.membership.AddReplica, "read replica"
+	}
+	id, err := add(ctx, slices.Clone(r.PeerURLs))
+	older := func(m membership.Member) bool { return m.Level != 0 && m.Level < command.ReadReplicas }
+	switch {
+	case err == nil:
+		ms.log.Info("added a new member as a "+kind, "member", hex(id), "name", r.Name, "peer-urls", r.PeerURLs)
+	case errors.Is(err, rpc.ErrReplicaLevel) && !slices.ContainsFunc(ms.data.machine.Members().List(), older):
+		err = fmt.Errorf("%w: its feature level is raised when all members have started", bootstrap.ErrJoinUnavailable)
+	}
+	return membership.ID(id), err
 }
 
 // requiresJoinToken reports whether a new member needs a join token. It needs none if the peer port verifies
@@ -107,7 +128,7 @@ func joinError(err error) error {
 // requestPromotion makes a learner that has joined by itself ask to become a voter until it is one.
 func (ms *members) requestPromotion(ctx context.Context) error {
 	members := ms.data.machine.Members()
-	if len(ms.config.Join) == 0 && !ms.config.AutoRejoin || !ms.awaitCaughtUp(ctx) {
+	if len(ms.config.Join) == 0 && !ms.config.AutoRejoin || members.LocalIsReplica() || !ms.awaitCaughtUp(ctx) {
 		return nil
 	}
 	ticker := time.NewTicker(promotePause)

@@ -2,6 +2,8 @@ package server
 
 import (
 	"context"
+	"encoding/binary"
+	"fmt"
 	"net/http"
 	"sync"
 	"time"
@@ -24,22 +26,59 @@ const (
 // holdLog regularly tells the voters which log the members need that catch up from this one: see package catchup.
 func (ms *members) holdLog(ctx context.Context) error {
 	for ctxtime.Sleep(ctx, holdInterval) {
-		index, ok := ms.holds.Oldest(time.Now(), ms.replica.Status().Commit, ms.catchUpPeers())
-		if sent, sending := ms.transfers.OldestIndex(); sending && (!ok || sent < index) {
-			index, ok = sent, true
-		}
-		if ok {
-			ms.reportHold(ctx, index)
+		for _, replicas := range []bool{false, true} {
+			index, ok := ms.holdsOf(replicas).Oldest(time.Now(), ms.replica.Status().Commit, ms.catchUpPeers(replicas))
+			sent, sending := ms.transfers.OldestIndex(func(to uint64) bool { return ms.isReplica(to) == replicas })
+			if sending && (!ok || sent < index) {
+				index, ok = sent, true
+			}
+			if ok {
+				ms.reportHold(ctx, index, replicas)
+			}
 		}
 	}
 	return nil
 }
 
-// catchUpPeers returns what this member knows about the others.
-func (ms *members) catchUpPeers() (all []catchup.Peer) {
+// holdsOf returns the holds of the read replicas, or those of all other members.
+func (ms *members) holdsOf(replicas bool) *catchup.Holds {
+	if replicas {
+		return &ms.replicaHolds
+	}
+	return &ms.holds
+}
+
+// snapshotDelivered records that a member has received a snapshot that reaches up to index.
+func (ms *members) snapshotDelivered(now time.Time, to, index uint64) {
+	ms.holdsOf(ms.isReplica(to)).Delivered(now, to, index)
+}
+
+// pinLog handles a peer.RequestPinLog.
+func (ms *members) pinLog(body []byte) error {
+	if len(body) != 8 {
+		return fmt.Errorf("a request to keep the log with %d bytes", len(body))
+	}
+	ms.pins.Add(time.Now(), binary.BigEndian.Uint64(body))
+	return nil
+}
+
+// replicaNeeds returns the indexes after which read replicas need the log of this member.
+func (ms *members) replicaNeeds() []uint64 {
+	now := time.Now()
+	indexes := ms.pins.Indexes(now)
+	for _, p := range ms.replica.Progress() {
+		if p.Replica && p.NeedsLog(now) {
+			indexes = append(indexes, p.Match)
+		}
+	}
+	return indexes
+}
+
+// catchUpPeers returns what this member knows about the read replicas, or about all other members.
+func (ms *members) catchUpPeers(replicas bool) (all []catchup.Peer) {
 	members, progress := ms.data.machine.Members(), ms.replica.Progress()
 	for _, m := range members.List() {
-		if m.ID == members.LocalID() {
+		if m.ID == members.LocalID() || m.Replica != replicas {
 			continue
 		}
 		p := catchup.Peer{ID: uint64(m.ID)}
@@ -54,10 +93,15 @@ func (ms *members) catchUpPeers() (all []catchup.Peer) {
 	return all
 }
 
-// reportHold makes this member and all voters keep the log after an entry.
-func (ms *members) reportHold(ctx context.Context, index uint64) {
-	members := ms.data.machine.Members()
-	ms.replica.ReportSnapshotTransfer(uint64(members.LocalID()), index)
+// reportHold makes this member and all voters keep the log after an entry, for a read replica or for another member.
+func (ms *members) reportHold(ctx context.Context, index uint64, replica bool) {
+	members, tell := ms.data.machine.Members(), ms.mesh.HoldLog
+	if replica {
+		ms.pins.Add(time.Now(), index)
+		tell = ms.mesh.PinLog
+	} else {
+		ms.replica.ReportSnapshotTransfer(uint64(members.LocalID()), index)
+	}
 	ctx, cancel := context.WithTimeout(ctx, holdInterval)
 	defer cancel()
 	var asking sync.WaitGroup
@@ -66,7 +110,7 @@ func (ms *members) reportHold(ctx context.Context, index uint64) {
 			continue
 		}
 		asking.Go(func() {
-			if err := ms.mesh.HoldLog(ctx, uint64(m.ID), index); err != nil {
+			if err := tell(ctx, uint64(m.ID), index); err != nil {
 				ms.log.Debug("could not tell a voter to keep its log", "member", hex(uint64(m.ID)), "error", err.Error())
 			}
 		})
@@ -80,7 +124,7 @@ func (ms *members) prepareTransfer(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if to, ok := snaptransfer.NewSnapshotFor(r); ok {
 			ms.awaitMember(r.Context(), to)
-			ms.reportHold(r.Context(), ms.replica.Status().Applied) // the snapshot is not older
+			ms.reportHold(r.Context(), ms.replica.Status().Applied, ms.isReplica(uint64(to))) // the snapshot is not older
 		}
 		next.ServeHTTP(w, r)
 	})

@@ -33,6 +33,7 @@ type members struct {
 	replica      *replica.Replica
 	logCompactor *maintenance.LogCompactor
 	autopilot    *maintenance.Autopilot
+	remover      *maintenance.ReplicaRemover
 	peers        *peerListeners
 	mesh         *peer.Mesh
 	leader       *peer.LeaderClient
@@ -42,9 +43,12 @@ type members struct {
 	membership   *rpc.Membership    // membership changes on behalf of this server
 	joinTokens   joinTokens
 
-	holds     catchup.Holds                  // of other members
-	replaying atomic.Pointer[catchup.Status] // nil unless this member is behind after its start
-	caughtUp  chan struct{}                  // closed when it has caught up
+	holds        catchup.Holds                  // of other members
+	replicaHolds catchup.Holds                  // the same for read replicas
+	pins         catchup.Pins                   // what this member keeps for read replicas
+	lag          *catchup.Lag                   // of this member, if it is a read replica
+	replaying    atomic.Pointer[catchup.Status] // nil unless this member is behind after its start
+	caughtUp     chan struct{}                  // closed when it has caught up
 }
 
 // openMembers opens the peer sockets and the data directory.
@@ -62,6 +66,7 @@ func openMembers(ctx context.Context, b *base) (_ *members, err error) {
 		return nil, err
 	}
 	c := b.config
+	ms.lag = catchup.NewLag(time.UnixMilli(ms.data.machine.LatestTime()))
 	ms.replica, err = replica.New(replica.Options{
 		Log: ms.data.log, Machine: ms.data.machine, DiskStall: ms.data.engine.DiskStall, Pauses: b.pauses,
 		Heartbeat: c.HeartbeatInterval, Election: c.ElectionTimeout,
@@ -85,7 +90,9 @@ func (ms *members) connect(s *Server) {
 	ms.logCompactor = maintenance.NewLogCompactor(maintenance.LogCompactorOptions{
 		Log: ms.data.log, Engine: ms.data.engine, Machine: machine, Followers: ms.replica, Backups: backups, CatchUp: c.SnapshotCatchUpEntries,
 		Disk: ms.env.space, SyncLog: ms.replica.SyncLog, CatchingUp: ms.replica.CatchingUp, StartDelay: holdStartDelay, Logger: ms.log,
+		Replicas: ms.replicaNeeds,
 	})
+	ms.remover = ms.newReplicaRemover(s.leadership())
 	ms.autopilot = maintenance.NewAutopilot(maintenance.AutopilotOptions{
 		Promote: c.AutopilotPromote, RemoveDeadAfter: c.AutopilotRemoveDeadAfter,
 		Machine: machine, Cluster: autopilotCluster{ms.replica}, Leadership: s.leadership(), Logger: ms.log,
@@ -107,11 +114,12 @@ func (ms *members) connect(s *Server) {
 	ms.peers.enableReverseDial(ms.dialReverse)
 	ms.transfers = snaptransfer.NewServer(machine, snaptransfer.Options{
 		Cluster: machine.Members().ClusterID(), BytesPerSecond: int64(c.SnapshotRate), OnStart: ms.countTransfer, Log: ms.log,
-		OnDelivered: ms.holds.Delivered, Engine: ms.data.engine,
+		OnDelivered: ms.snapshotDelivered, Engine: ms.data.engine,
 	})
 	mux := http.NewServeMux()
 	mux.Handle(snaptransfer.Path, ms.prepareTransfer(ms.transfers))
 	mux.Handle(bootstrap.JoinPath, bootstrap.JoinHandler(ms.handleJoin))
+	mux.Handle(bootstrap.JoinReplicaPath, bootstrap.JoinHandler(ms.handleJoin))
 	mux.Handle("/", ms.mesh.Handler())
 	ms.peers.build(browserPolicy(c).Guard(mux, ms.log), ms.env)
 }
@@ -127,7 +135,7 @@ type clusterCalls struct {
 func (ms *members) wire(s *Server, d *rpc.Deps) {
 	ms.connect(s)
 	d.Cluster, d.Leader = clusterCalls{ms.replica, ms.mesh, ms.leader}, ms.leader
-	d.CatchingUp = ms.catchingUp
+	d.CatchingUp, d.ReadReplica = ms.catchingUp, ms.replicaStatus
 	ms.peerService.lessor, ms.peerService.promoter = rpc.NewConfirmedLessor(*d), rpc.NewPromoter(*d)
 	ms.membership = rpc.NewMembership(*d)
 }
@@ -141,7 +149,7 @@ func (ms *members) goroutines(ctx context.Context) []func() error {
 	return append(ms.peers.goroutines(ctx), bind(ms.mesh.Run), bind(ms.catchUp), bind(ms.reportPromotion), bind(ms.publishPeerURLs),
 		bind(ms.transfers.Run), bind(ms.holdLog), bind(ms.followReplay), bind(ms.paceWrites), bind(ms.requestPromotion), bind(ms.dropSetAside),
 		until(ctx, ms.replica.Run), ms.replica.RunAppend, ms.replica.RunApply, until(ctx, ms.data.log.Run),
-		until(ctx, ms.logCompactor.Run), until(ctx, ms.autopilot.Run))
+		until(ctx, ms.logCompactor.Run), until(ctx, ms.autopilot.Run), bind(ms.remover.Run), bind(ms.followLag))
 }
 
 // entries implements backend.
@@ -190,6 +198,8 @@ func (ms *members) recover(err error) error {
 	case errors.Is(err, ErrSnapshotFetched):
 		ms.env.lastTransfer = ms.lastTransfer
 		return nil
+	case ms.removedWhileAway(err):
+		return ms.recoverRemovedReplica(err)
 	case ms.config.AutoRejoin && (errors.Is(err, replica.ErrDataLost) || errors.Is(err, maintenance.ErrDiverged) ||
 		errors.Is(err, replication.ErrRemoved) && ms.data.machine.Applied().Term <= origin.Term):
 		// A member that was removed without ever having followed a leader has started with an empty data directory
@@ -231,6 +241,9 @@ type autopilotCluster struct{ *replica.Replica }
 func (e autopilotCluster) Followers() (all []maintenance.Follower) {
 	now := time.Now()
 	for id, p := range e.Progress() {
+		if p.Replica {
+			continue
+		}
 		all = append(all, maintenance.Follower{ID: id, Match: p.Match, Learner: p.Learner, Active: p.Active, Silent: p.SilentFor(now)})
 	}
 	return all

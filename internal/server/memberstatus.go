@@ -44,6 +44,8 @@ type MemberStatus struct {
 	DiskFull bool `json:"disk_full,omitempty"`
 	// CatchingUp is set while the member fetches a snapshot, or is behind the leader after its start.
 	CatchingUp *catchup.Status `json:"catching_up,omitempty"`
+	// ReadReplica is set if the member is a read replica and responds.
+	ReadReplica *keelsonpb.ReplicaStatus `json:"read_replica,omitempty"`
 	// Backups is what the member knows about each store of the continuous backup.
 	Backups []*keelsonpb.BackupStatus `json:"backups,omitempty"`
 }
@@ -60,7 +62,7 @@ func (s *Server) ownStatus() MemberStatus {
 		ID: hex(st.ID), Name: local.Name, Role: s.role(local), Version: version.Keelson(), Revision: int64(s.data.machine.KV().Stats().Rev),
 		Committed: st.Commit, Applied: st.Applied, DataBytes: data,
 		DiskBytes: s.data.engine.Stats().DiskBytes, StallSeconds: s.data.engine.DiskStall().Seconds(),
-		DiskFull: s.jobs.quota.DiskFull(), Backups: s.backupStatus(), CatchingUp: s.cluster.catchingUp(),
+		DiskFull: s.jobs.quota.DiskFull(), Backups: s.backupStatus(), CatchingUp: s.cluster.catchingUp(), ReadReplica: s.cluster.replicaStatus(),
 	}
 }
 

@@ -46,7 +46,10 @@ func (ms *members) replayingPeers(ctx context.Context) map[uint64]int64 {
 	var mu sync.Mutex
 	var asking sync.WaitGroup
 	revisions := map[uint64]int64{}
-	for id := range ms.replica.Progress() {
+	for id, p := range ms.replica.Progress() {
+		if p.Replica {
+			continue // it must not slow the cluster down
+		}
 		asking.Go(func() {
 			if s, err := ms.requestStatus(ctx, id); err == nil && s.CatchingUp != nil && s.CatchingUp.Phase == catchup.Replaying {
 				mu.Lock()

@@ -32,6 +32,8 @@ func (a *peerService) HandleRequest(ctx context.Context, from uint64, kind peer.
 	switch kind {
 	case peer.RequestStatus:
 		return json.Marshal(a.s.ownStatus())
+	case peer.RequestPinLog:
+		return nil, a.s.cluster.pinLog(body)
 	case peer.RequestSelfReport, peer.RequestLoad:
 		return a.s.answerConsole(kind, body)
 	}

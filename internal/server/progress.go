@@ -71,6 +71,10 @@ func (ms *members) reportPromotion(ctx context.Context) error {
 		return nil
 	}
 	members, reported := ms.data.machine.Members(), false
+	if members.LocalIsReplica() {
+		ms.env.reportProgress("caught up, serving as a read replica")
+		return nil
+	}
 	for {
 		changed := members.Changed()
 		if local, ok := members.Get(members.LocalID()); !ok || !local.Learner {

@@ -14,6 +14,7 @@ import (
 	"github.com/keelson-db/keelson/internal/base/metrics"
 	"github.com/keelson-db/keelson/internal/base/version"
 	"github.com/keelson-db/keelson/internal/config"
+	"github.com/keelson-db/keelson/internal/state/membership"
 	"github.com/keelson-db/keelson/internal/state/mvcc"
 )
 
@@ -28,9 +29,14 @@ func (n webNode) Leader() (id uint64, ok bool) {
 
 // IsLearner implements web.Node.
 func (n webNode) IsLearner() bool {
-	members := n.s.data.machine.Members()
+	local := n.s.localMember()
+	return local.Learner && !local.Replica
+}
+
+func (s *Server) localMember() membership.Member {
+	members := s.data.machine.Members()
 	local, _ := members.Get(members.LocalID())
-	return local.Learner
+	return local
 }
 
 // Alarms implements web.Node. A full disk counts as NOSPACE also if the cluster goes on without this member.
@@ -139,7 +145,10 @@ func (s *Server) observeMetrics() {
 	s.metrics.SetSources(metrics.Sources{
 		HasLeader:        func() float64 { return is(r.Status().Leader != 0) },
 		IsLeader:         func() float64 { st := r.Status(); return is(st.Leader == st.ID) },
-		IsLearner:        func() float64 { return is(webNode{s}.IsLearner()) },
+		IsLearner:        func() float64 { return is(s.localMember().Learner) },
+		IsReplica:        func() float64 { return is(s.localMember().Replica) },
+		ReplicaLag:       func() float64 { return float64(s.cluster.replicaStatus().GetLagMs()) / 1000 },
+		ReplicaEntries:   func() float64 { return float64(s.cluster.replicaStatus().GetLagEntries()) },
 		CommittedIndex:   func() float64 { return float64(r.Status().Commit) },
 		AppliedIndex:     func() float64 { return float64(r.Status().Applied) },
 		PendingProposals: func() float64 { return float64(r.Status().Pending) },

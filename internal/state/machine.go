@@ -151,6 +151,10 @@ func (m *Machine) LogID() uint64 { return m.logID }
 // identifies a history: two clusters that are founded with the same settings have the same cluster ID.
 func (m *Machine) Founded() int64 { return m.founded.Load() }
 
+// LatestTime returns the time of the latest applied entry that has one (milliseconds since 1970). It must not be called while
+// commands are applied.
+func (m *Machine) LatestTime() int64 { return m.latestTime }
+
 // ConfState returns raft's configuration: voters and learners. The caller must not change it.
 func (m *Machine) ConfState() *raftpb.ConfState { return m.conf.Load() }
 

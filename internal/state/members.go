@@ -10,6 +10,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/keelson-db/keelson/internal/base/version"
+	"github.com/keelson-db/keelson/internal/pb/keelsonpb"
 	"github.com/keelson-db/keelson/internal/state/command"
 	"github.com/keelson-db/keelson/internal/state/membership"
 	"github.com/keelson-db/keelson/internal/storage"
@@ -31,8 +32,8 @@ func (m *Machine) changeMembers(c command.MemberChange) error {
 	id := membership.ID(c.Member)
 	var err error
 	switch c.Kind {
-	case command.AddVoter, command.AddLearner:
-		err = m.members.Add(m.batch, membership.Member{ID: id, PeerURLs: c.PeerURLs, Learner: c.Kind == command.AddLearner})
+	case command.AddVoter, command.AddLearner, command.AddReplica:
+		err = m.members.Add(m.batch, membership.Member{ID: id, PeerURLs: c.PeerURLs, Learner: c.Kind.AddsLearner(), Replica: c.Kind == command.AddReplica})
 	case command.PromoteMember:
 		err = m.members.Promote(m.batch, id)
 	case command.RemoveMember:
@@ -51,7 +52,7 @@ func (m *Machine) changeMembers(c command.MemberChange) error {
 	switch c.Kind {
 	case command.AddVoter, command.PromoteMember:
 		conf.Voters = append(conf.Voters, c.Member)
-	case command.AddLearner:
+	case command.AddLearner, command.AddReplica:
 		conf.Learners = append(conf.Learners, c.Member)
 	}
 	slices.Sort(conf.Voters)
@@ -87,6 +88,9 @@ func MemberList(t *membership.Table) []*pb.Member {
 			ID: uint64(one.ID), Name: one.Name, PeerURLs: one.PeerURLs, ClientURLs: one.ClientURLs, IsLearner: one.Learner,
 		}
 		version.Attach(out[i], one.Version)
+		if one.Replica {
+			keelsonpb.MarkReplica(out[i])
+		}
 	}
 	return out
 }

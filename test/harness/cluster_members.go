@@ -48,6 +48,19 @@ func (c *Cluster) Add(t testing.TB, learner bool) *Member {
 	return m
 }
 
+// JoinReplica prepares a read replica of Keelson with additional flags. Start then makes it join through the running members.
+func (c *Cluster) JoinReplica(t testing.TB, args ...string) *Member {
+	t.Helper()
+	var urls []string
+	for _, other := range c.activeMembers() {
+		urls = append(urls, other.AdvertisedURL())
+	}
+	m := c.addMember(t)
+	m.args = append(m.args, "--join", strings.Join(urls, ","), "--read-replica")
+	m.SetArgs(args...)
+	return m
+}
+
 // initialClusterWith returns the value of --initial-cluster for a list of members, with the new member's own name.
 func (m *Member) initialClusterWith(all []*pb.Member) string {
 	var parts []string

@@ -9,6 +9,7 @@ import (
 	"io"
 	"net/http"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -126,8 +127,10 @@ func (n *Node) Args() []string {
 	if n.opt.Datastore != "" {
 		args = append(args, "--datastore", n.opt.Datastore)
 	} else {
-		args = append(args, "--listen-peer-urls", n.PeerURL(), "--initial-advertise-peer-urls", n.AdvertisedURL(),
-			"--initial-cluster", cmp.Or(n.opt.InitialCluster, n.Name+"="+n.AdvertisedURL()))
+		args = append(args, "--listen-peer-urls", n.PeerURL(), "--initial-advertise-peer-urls", n.AdvertisedURL())
+		if !slices.Contains(n.opt.Args, "--join") {
+			args = append(args, "--initial-cluster", cmp.Or(n.opt.InitialCluster, n.Name+"="+n.AdvertisedURL()))
+		}
 	}
 	if n.opt.PKI != nil {
 		args = append(args, n.opt.PKI.Args()...)

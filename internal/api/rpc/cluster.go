@@ -124,7 +124,7 @@ func (s *clusterServer) addLearner(ctx context.Context, add command.MemberChange
 	}
 	learners, known := 0, s.table.Removed(membership.ID(add.Member))
 	for _, m := range s.table.List() {
-		if m.Learner {
+		if m.Learner && !m.Replica {
 			learners++
 		}
 		added := func(u string) bool { return slices.Contains(add.PeerURLs, u) }

@@ -142,6 +142,8 @@ type Deps struct {
 	Backups func() []*keelsonpb.BackupStatus
 	// CatchingUp returns how far this member is from having caught up, or nil. It may be nil.
 	CatchingUp func() *catchup.Status
+	// ReadReplica returns the lag of this member if it is a read replica, or nil. It may be nil.
+	ReadReplica func() *keelsonpb.ReplicaStatus
 	// KeyFailing reports whether the encryption key cannot be used; nil if there is none.
 	KeyFailing func() bool
 	// Stats receives every call and message, for tracing; nil disables that.

@@ -46,6 +46,7 @@ func translations() []translation {
 		{replication.ErrTimeout, rpctypes.ErrGRPCTimeout},
 		{errApplyTimeout, rpctypes.ErrGRPCTimeoutWaitAppliedIndex},
 		{errConnectionLost, rpctypes.ErrGRPCTimeoutDueToConnectionLost},
+		{replication.ErrCutOff, rpctypes.ErrGRPCNoLeader},
 		{replication.ErrNotLeader, rpctypes.ErrGRPCNotLeader},
 		{replica.ErrBadLeaderTransferee, rpctypes.ErrGRPCBadLeaderTransferee},
 		// etcd returns this error while it does not know yet what all members support.

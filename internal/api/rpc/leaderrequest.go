@@ -79,6 +79,9 @@ func (q leaderRequest[T]) do(ctx context.Context, r Replica, limit time.Duration
 		timeout := rpctypes.ErrGRPCTimeout
 		switch s := r.Status(); s.Leader {
 		case 0:
+			if s.CutOff {
+				return out, replication.ErrCutOff
+			}
 			timeout = rpctypes.ErrGRPCNoLeader
 		case s.ID:
 			// After losing leadership, ask the new leader. A member that still leads returns its error.

@@ -2,6 +2,7 @@ package rpc
 
 import (
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/keelson-db/keelson/internal/replication"
@@ -53,7 +54,8 @@ func (l links) explainTimeout(err error, start time.Time) error {
 	case leader == 0:
 		return err
 	case leader == l.self:
-		if all := l.members.List(); l.countConnected(all, start) >= quorum(len(all)) {
+		voters := slices.DeleteFunc(l.members.List(), func(m membership.Member) bool { return m.Learner })
+		if l.countConnected(voters, start) >= quorum(len(voters)) {
 			return err
 		}
 	case l.connected(leader, start):

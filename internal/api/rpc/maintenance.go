@@ -36,6 +36,7 @@ type maintenanceServer struct {
 	keyFailing      func() bool                      // nil if there is no encryption key
 	diskFull        func() bool                      // may be nil
 	catchingUp      func() *catchup.Status           // may be nil
+	readReplica     func() *keelsonpb.ReplicaStatus  // may be nil
 	quotaBytes      int64
 	transferTimeout time.Duration // of a leadership transfer
 	alarmChanges    *typedProposer[*pb.AlarmResponse]
@@ -51,7 +52,7 @@ func maintenanceMethods(d Deps) (*maintenanceServer, serviceMethods) {
 		headers: d.headers(), replica: d.Replica, cluster: d.Cluster, machine: d.Machine, members: d.Machine.Members(),
 		version: d.Version, productVersion: d.ProductVersion, versions: down.versions,
 		databaseBytes: d.DatabaseBytes, backups: d.Backups, keyFailing: d.KeyFailing, diskFull: d.DiskFull, quotaBytes: d.QuotaBackendBytes,
-		transferTimeout: d.requestTimeout(), log: d.Log, catchingUp: d.CatchingUp,
+		transferTimeout: d.requestTimeout(), log: d.Log, catchingUp: d.CatchingUp, readReplica: d.ReadReplica,
 		alarmChanges: newTypedProposer(d, "Alarm", func(out *pb.AlarmResponse, h *pb.ResponseHeader) { out.Header = h }),
 	}
 	hashes := &hashServer{headers: d.headers(), machine: d.Machine, versions: down.versions, metrics: d.Metrics.MVCC}
@@ -117,6 +118,9 @@ func (s *maintenanceServer) ownStatus() *pb.StatusResponse {
 	version.Attach(out, s.productVersion)
 	if s.catchingUp != nil {
 		catchup.Attach(out, s.catchingUp())
+	}
+	if s.readReplica != nil {
+		keelsonpb.AttachReplica(out, s.readReplica())
 	}
 	if s.backups != nil {
 		keelsonpb.AttachBackups(out, s.backups())

@@ -79,8 +79,11 @@ func (p *Promoter) waitCaughtUp(ctx context.Context, id uint64) error {
 	if err := waitApplied(ctx, p.replica); err != nil {
 		return err
 	}
-	if _, ok := p.members.Get(membership.ID(id)); !ok {
+	switch m, ok := p.members.Get(membership.ID(id)); {
+	case !ok:
 		return membership.ErrNotFound
+	case m.Replica:
+		return errPromoteReplica
 	}
 	if p.rules.cluster == nil {
 		return ErrNoMembership

@@ -189,8 +189,10 @@ func errorHandler(i *interceptor, full string, answer error) grpc.MethodHandler 
 	}
 }
 
-// learner reports whether this member is a learner. It is cheap.
-func (d Deps) learner() bool { return slices.Contains(d.Machine.ConfState().GetLearners(), d.MemberID) }
+// learner reports whether this member is a learner and no read replica. It is cheap.
+func (d Deps) learner() bool {
+	return slices.Contains(d.Machine.ConfState().GetLearners(), d.MemberID) && !d.Machine.Members().LocalIsReplica()
+}
 
 func (d Deps) headers() headers {
 	return headers{

@@ -52,7 +52,7 @@ const (
 type Node interface {
 	// Leader returns the leader that this member knows, if any.
 	Leader() (id uint64, ok bool)
-	// IsLearner reports whether this member is a learner.
+	// IsLearner reports whether this member is a learner and no read replica.
 	IsLearner() bool
 	// Alarms returns the names of the raised alarms, such as "NOSPACE" and "CORRUPT".
 	Alarms() []string

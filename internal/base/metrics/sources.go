@@ -13,6 +13,9 @@ type Sources struct {
 	HasLeader        func() float64 // 1 if a leader is known
 	IsLeader         func() float64 // 1 if this member is the leader
 	IsLearner        func() float64 // 1 if this member is a learner
+	IsReplica        func() float64 // 1 if this member is a read replica
+	ReplicaLag       func() float64 // age in seconds of the oldest write that this read replica may lack
+	ReplicaEntries   func() float64 // committed entries that this read replica is known to lack
 	CommittedIndex   func() float64 // last raft index known to be committed
 	AppliedIndex     func() float64 // last raft index applied to the state
 	PendingProposals func() float64 // proposals waiting for their result
@@ -60,6 +63,9 @@ func (b *builder) sourceGauges(sources *atomic.Pointer[Sources]) {
 		{"etcd_server_has_leader", "1 if a leader is known.", func(s *Sources) func() float64 { return s.HasLeader }},
 		{"etcd_server_is_leader", "1 if this member is the leader.", func(s *Sources) func() float64 { return s.IsLeader }},
 		{"etcd_server_is_learner", "1 if this member is a learner.", func(s *Sources) func() float64 { return s.IsLearner }},
+		{"keelson_read_replica", "1 if this member is a read replica.", func(s *Sources) func() float64 { return s.IsReplica }},
+		{"keelson_read_replica_lag_seconds", "Age of the oldest write that this read replica may lack; up to 1 when it keeps up.", func(s *Sources) func() float64 { return s.ReplicaLag }},
+		{"keelson_read_replica_lag_entries", "Committed log entries that this read replica is known to lack.", func(s *Sources) func() float64 { return s.ReplicaEntries }},
 		{"etcd_server_proposals_committed_total", "Last raft index known to be committed.", func(s *Sources) func() float64 { return s.CommittedIndex }},
 		{"etcd_server_proposals_applied_total", "Last raft index applied.", func(s *Sources) func() float64 { return s.AppliedIndex }},
 		{"etcd_server_proposals_pending", "Proposals waiting for their result.", func(s *Sources) func() float64 { return s.PendingProposals }},

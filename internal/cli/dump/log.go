@@ -97,6 +97,8 @@ func (p *Printer) changeLine(r raftlog.RecordInfo) string {
 		return fmt.Sprintf("add member %x at %s", c.Member, strings.Join(c.PeerURLs, ","))
 	case command.AddLearner:
 		return fmt.Sprintf("add learner %x at %s", c.Member, strings.Join(c.PeerURLs, ","))
+	case command.AddReplica:
+		return fmt.Sprintf("add read replica %x at %s", c.Member, strings.Join(c.PeerURLs, ","))
 	case command.PromoteMember:
 		return fmt.Sprintf("promote member %x", c.Member)
 	}

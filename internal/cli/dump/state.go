@@ -91,7 +91,10 @@ func (p *Printer) members(e *storage.Engine) {
 	}
 	for _, m := range t.List() {
 		learner := ""
-		if m.Learner {
+		switch {
+		case m.Replica:
+			learner = ", read replica"
+		case m.Learner:
 			learner = ", learner"
 		}
 		p.printf("  %x %q, peers at %s, clients at %s%s\n", uint64(m.ID), m.Name,

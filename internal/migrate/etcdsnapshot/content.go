@@ -59,6 +59,7 @@ func tables(s *state.View, v Versions) ([]table, error) {
 	}
 	members, removed, alarms := table{name: etcddir.BucketMembers}, table{name: etcddir.BucketMembersRemoved}, table{name: etcddir.BucketAlarm}
 	for _, m := range s.Members.List() {
+		m.Replica = false // etcd has only learners
 		members.addJSON(strconv.FormatUint(uint64(m.ID), 16), m)
 	}
 	for _, id := range s.Members.RemovedIDs() {

@@ -1087,8 +1087,10 @@ func (x *PurgeStatusResponse) GetBackups() []string {
 // StatusExtension has the fields that Keelson adds to etcd's StatusResponse. Clients of etcd skip them. Field 1000 is the
 // version of Keelson.
 type StatusExtension struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Backups       []*BackupStatus        `protobuf:"bytes,1001,rep,name=backups,proto3" json:"backups,omitempty"`
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	Backups []*BackupStatus        `protobuf:"bytes,1001,rep,name=backups,proto3" json:"backups,omitempty"`
+	// Set if the member is a read replica.
+	ReadReplica   *ReplicaStatus `protobuf:"bytes,1002,opt,name=read_replica,json=readReplica,proto3" json:"read_replica,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1130,6 +1132,123 @@ func (x *StatusExtension) GetBackups() []*BackupStatus {
 	return nil
 }
 
+func (x *StatusExtension) GetReadReplica() *ReplicaStatus {
+	if x != nil {
+		return x.ReadReplica
+	}
+	return nil
+}
+
+// MemberExtension has the fields that Keelson adds to etcd's Member. Field 1000 is the version of Keelson.
+type MemberExtension struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The member is a read replica. To etcd's clients it is a learner.
+	ReadReplica   bool `protobuf:"varint,1001,opt,name=read_replica,json=readReplica,proto3" json:"read_replica,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *MemberExtension) Reset() {
+	*x = MemberExtension{}
+	mi := &file_internal_pb_keelsonpb_keelson_proto_msgTypes[15]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *MemberExtension) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*MemberExtension) ProtoMessage() {}
+
+func (x *MemberExtension) ProtoReflect() protoreflect.Message {
+	mi := &file_internal_pb_keelsonpb_keelson_proto_msgTypes[15]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use MemberExtension.ProtoReflect.Descriptor instead.
+func (*MemberExtension) Descriptor() ([]byte, []int) {
+	return file_internal_pb_keelsonpb_keelson_proto_rawDescGZIP(), []int{15}
+}
+
+func (x *MemberExtension) GetReadReplica() bool {
+	if x != nil {
+		return x.ReadReplica
+	}
+	return false
+}
+
+// ReplicaStatus is how far a read replica is behind the cluster.
+type ReplicaStatus struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The replica has every write that is older than this many milliseconds. It asks the leader once a second.
+	LagMs int64 `protobuf:"varint,1,opt,name=lag_ms,json=lagMs,proto3" json:"lag_ms,omitempty"`
+	// The log entries that it has not applied, of those that were committed when the leader last answered.
+	LagEntries uint64 `protobuf:"varint,2,opt,name=lag_entries,json=lagEntries,proto3" json:"lag_entries,omitempty"`
+	// It reaches no leader, and answers only what needs none.
+	CutOff        bool `protobuf:"varint,3,opt,name=cut_off,json=cutOff,proto3" json:"cut_off,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ReplicaStatus) Reset() {
+	*x = ReplicaStatus{}
+	mi := &file_internal_pb_keelsonpb_keelson_proto_msgTypes[16]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ReplicaStatus) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ReplicaStatus) ProtoMessage() {}
+
+func (x *ReplicaStatus) ProtoReflect() protoreflect.Message {
+	mi := &file_internal_pb_keelsonpb_keelson_proto_msgTypes[16]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ReplicaStatus.ProtoReflect.Descriptor instead.
+func (*ReplicaStatus) Descriptor() ([]byte, []int) {
+	return file_internal_pb_keelsonpb_keelson_proto_rawDescGZIP(), []int{16}
+}
+
+func (x *ReplicaStatus) GetLagMs() int64 {
+	if x != nil {
+		return x.LagMs
+	}
+	return 0
+}
+
+func (x *ReplicaStatus) GetLagEntries() uint64 {
+	if x != nil {
+		return x.LagEntries
+	}
+	return 0
+}
+
+func (x *ReplicaStatus) GetCutOff() bool {
+	if x != nil {
+		return x.CutOff
+	}
+	return false
+}
+
 // BackupStatus is what a member knows about one store of the continuous backup.
 type BackupStatus struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1164,7 +1283,7 @@ type BackupStatus struct {
 
 func (x *BackupStatus) Reset() {
 	*x = BackupStatus{}
-	mi := &file_internal_pb_keelsonpb_keelson_proto_msgTypes[15]
+	mi := &file_internal_pb_keelsonpb_keelson_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1176,7 +1295,7 @@ func (x *BackupStatus) String() string {
 func (*BackupStatus) ProtoMessage() {}
 
 func (x *BackupStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_pb_keelsonpb_keelson_proto_msgTypes[15]
+	mi := &file_internal_pb_keelsonpb_keelson_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1189,7 +1308,7 @@ func (x *BackupStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupStatus.ProtoReflect.Descriptor instead.
 func (*BackupStatus) Descriptor() ([]byte, []int) {
-	return file_internal_pb_keelsonpb_keelson_proto_rawDescGZIP(), []int{15}
+	return file_internal_pb_keelsonpb_keelson_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *BackupStatus) GetStore() string {
@@ -1367,9 +1486,17 @@ const file_internal_pb_keelsonpb_keelson_proto_rawDesc = "" +
 	"\x13PurgeStatusResponse\x124\n" +
 	"\x06header\x18\x01 \x01(\v2\x1c.etcdserverpb.ResponseHeaderR\x06header\x125\n" +
 	"\bprogress\x18\x02 \x03(\v2\x19.keelson.v1.PurgeProgressR\bprogress\x12\x18\n" +
-	"\abackups\x18\x03 \x03(\tR\abackups\"F\n" +
+	"\abackups\x18\x03 \x03(\tR\abackups\"\x85\x01\n" +
 	"\x0fStatusExtension\x123\n" +
-	"\abackups\x18\xe9\a \x03(\v2\x18.keelson.v1.BackupStatusR\abackups\"\xa1\x03\n" +
+	"\abackups\x18\xe9\a \x03(\v2\x18.keelson.v1.BackupStatusR\abackups\x12=\n" +
+	"\fread_replica\x18\xea\a \x01(\v2\x19.keelson.v1.ReplicaStatusR\vreadReplica\"5\n" +
+	"\x0fMemberExtension\x12\"\n" +
+	"\fread_replica\x18\xe9\a \x01(\bR\vreadReplica\"`\n" +
+	"\rReplicaStatus\x12\x15\n" +
+	"\x06lag_ms\x18\x01 \x01(\x03R\x05lagMs\x12\x1f\n" +
+	"\vlag_entries\x18\x02 \x01(\x04R\n" +
+	"lagEntries\x12\x17\n" +
+	"\acut_off\x18\x03 \x01(\bR\x06cutOff\"\xa1\x03\n" +
 	"\fBackupStatus\x12\x14\n" +
 	"\x05store\x18\x01 \x01(\tR\x05store\x12\x18\n" +
 	"\awriting\x18\x02 \x01(\bR\awriting\x12!\n" +
@@ -1407,7 +1534,7 @@ func file_internal_pb_keelsonpb_keelson_proto_rawDescGZIP() []byte {
 	return file_internal_pb_keelsonpb_keelson_proto_rawDescData
 }
 
-var file_internal_pb_keelsonpb_keelson_proto_msgTypes = make([]protoimpl.MessageInfo, 16)
+var file_internal_pb_keelsonpb_keelson_proto_msgTypes = make([]protoimpl.MessageInfo, 18)
 var file_internal_pb_keelsonpb_keelson_proto_goTypes = []any{
 	(*Version)(nil),                     // 0: keelson.v1.Version
 	(*VersionsRequest)(nil),             // 1: keelson.v1.VersionsRequest
@@ -1424,41 +1551,44 @@ var file_internal_pb_keelsonpb_keelson_proto_goTypes = []any{
 	(*PurgeProgress)(nil),               // 12: keelson.v1.PurgeProgress
 	(*PurgeStatusResponse)(nil),         // 13: keelson.v1.PurgeStatusResponse
 	(*StatusExtension)(nil),             // 14: keelson.v1.StatusExtension
-	(*BackupStatus)(nil),                // 15: keelson.v1.BackupStatus
-	(*mvccpb.KeyValue)(nil),             // 16: mvccpb.KeyValue
-	(*etcdserverpb.ResponseHeader)(nil), // 17: etcdserverpb.ResponseHeader
+	(*MemberExtension)(nil),             // 15: keelson.v1.MemberExtension
+	(*ReplicaStatus)(nil),               // 16: keelson.v1.ReplicaStatus
+	(*BackupStatus)(nil),                // 17: keelson.v1.BackupStatus
+	(*mvccpb.KeyValue)(nil),             // 18: mvccpb.KeyValue
+	(*etcdserverpb.ResponseHeader)(nil), // 19: etcdserverpb.ResponseHeader
 }
 var file_internal_pb_keelsonpb_keelson_proto_depIdxs = []int32{
-	16, // 0: keelson.v1.Version.kv:type_name -> mvccpb.KeyValue
-	17, // 1: keelson.v1.VersionsResponse.header:type_name -> etcdserverpb.ResponseHeader
+	18, // 0: keelson.v1.Version.kv:type_name -> mvccpb.KeyValue
+	19, // 1: keelson.v1.VersionsResponse.header:type_name -> etcdserverpb.ResponseHeader
 	0,  // 2: keelson.v1.VersionsResponse.versions:type_name -> keelson.v1.Version
 	0,  // 3: keelson.v1.Change.before:type_name -> keelson.v1.Version
 	0,  // 4: keelson.v1.Change.after:type_name -> keelson.v1.Version
-	17, // 5: keelson.v1.ChangesResponse.header:type_name -> etcdserverpb.ResponseHeader
+	19, // 5: keelson.v1.ChangesResponse.header:type_name -> etcdserverpb.ResponseHeader
 	4,  // 6: keelson.v1.ChangesResponse.changes:type_name -> keelson.v1.Change
 	0,  // 7: keelson.v1.UndoneKey.current:type_name -> keelson.v1.Version
 	0,  // 8: keelson.v1.UndoneKey.restored:type_name -> keelson.v1.Version
-	17, // 9: keelson.v1.UndoResponse.header:type_name -> etcdserverpb.ResponseHeader
+	19, // 9: keelson.v1.UndoResponse.header:type_name -> etcdserverpb.ResponseHeader
 	7,  // 10: keelson.v1.UndoResponse.keys:type_name -> keelson.v1.UndoneKey
-	17, // 11: keelson.v1.PurgeResponse.header:type_name -> etcdserverpb.ResponseHeader
-	17, // 12: keelson.v1.PurgeStatusResponse.header:type_name -> etcdserverpb.ResponseHeader
+	19, // 11: keelson.v1.PurgeResponse.header:type_name -> etcdserverpb.ResponseHeader
+	19, // 12: keelson.v1.PurgeStatusResponse.header:type_name -> etcdserverpb.ResponseHeader
 	12, // 13: keelson.v1.PurgeStatusResponse.progress:type_name -> keelson.v1.PurgeProgress
-	15, // 14: keelson.v1.StatusExtension.backups:type_name -> keelson.v1.BackupStatus
-	1,  // 15: keelson.v1.History.Versions:input_type -> keelson.v1.VersionsRequest
-	3,  // 16: keelson.v1.History.Changes:input_type -> keelson.v1.ChangesRequest
-	6,  // 17: keelson.v1.History.Undo:input_type -> keelson.v1.UndoRequest
-	9,  // 18: keelson.v1.History.Purge:input_type -> keelson.v1.PurgeRequest
-	11, // 19: keelson.v1.History.PurgeStatus:input_type -> keelson.v1.PurgeStatusRequest
-	2,  // 20: keelson.v1.History.Versions:output_type -> keelson.v1.VersionsResponse
-	5,  // 21: keelson.v1.History.Changes:output_type -> keelson.v1.ChangesResponse
-	8,  // 22: keelson.v1.History.Undo:output_type -> keelson.v1.UndoResponse
-	10, // 23: keelson.v1.History.Purge:output_type -> keelson.v1.PurgeResponse
-	13, // 24: keelson.v1.History.PurgeStatus:output_type -> keelson.v1.PurgeStatusResponse
-	20, // [20:25] is the sub-list for method output_type
-	15, // [15:20] is the sub-list for method input_type
-	15, // [15:15] is the sub-list for extension type_name
-	15, // [15:15] is the sub-list for extension extendee
-	0,  // [0:15] is the sub-list for field type_name
+	17, // 14: keelson.v1.StatusExtension.backups:type_name -> keelson.v1.BackupStatus
+	16, // 15: keelson.v1.StatusExtension.read_replica:type_name -> keelson.v1.ReplicaStatus
+	1,  // 16: keelson.v1.History.Versions:input_type -> keelson.v1.VersionsRequest
+	3,  // 17: keelson.v1.History.Changes:input_type -> keelson.v1.ChangesRequest
+	6,  // 18: keelson.v1.History.Undo:input_type -> keelson.v1.UndoRequest
+	9,  // 19: keelson.v1.History.Purge:input_type -> keelson.v1.PurgeRequest
+	11, // 20: keelson.v1.History.PurgeStatus:input_type -> keelson.v1.PurgeStatusRequest
+	2,  // 21: keelson.v1.History.Versions:output_type -> keelson.v1.VersionsResponse
+	5,  // 22: keelson.v1.History.Changes:output_type -> keelson.v1.ChangesResponse
+	8,  // 23: keelson.v1.History.Undo:output_type -> keelson.v1.UndoResponse
+	10, // 24: keelson.v1.History.Purge:output_type -> keelson.v1.PurgeResponse
+	13, // 25: keelson.v1.History.PurgeStatus:output_type -> keelson.v1.PurgeStatusResponse
+	21, // [21:26] is the sub-list for method output_type
+	16, // [16:21] is the sub-list for method input_type
+	16, // [16:16] is the sub-list for extension type_name
+	16, // [16:16] is the sub-list for extension extendee
+	0,  // [0:16] is the sub-list for field type_name
 }
 
 func init() { file_internal_pb_keelsonpb_keelson_proto_init() }
@@ -1466,7 +1596,7 @@ func file_internal_pb_keelsonpb_keelson_proto_init() {
 	if File_internal_pb_keelsonpb_keelson_proto != nil {
 		return
 	}
-	file_internal_pb_keelsonpb_keelson_proto_msgTypes[15].OneofWrappers = []any{}
+	file_internal_pb_keelsonpb_keelson_proto_msgTypes[17].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		TypeRegistry: new(protoregistry.Types),
@@ -1475,7 +1605,7 @@ func file_internal_pb_keelsonpb_keelson_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_internal_pb_keelsonpb_keelson_proto_rawDesc), len(file_internal_pb_keelsonpb_keelson_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   16,
+			NumMessages:   18,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -13,11 +13,15 @@ const DiskFullProblem = "the disk is full, so this member refuses writes that ne
 
 // AttachBackups adds the state of the continuous backup to a status.
 func AttachBackups(status *pb.StatusResponse, backups []*BackupStatus) {
-	if len(backups) == 0 {
-		return
+	if len(backups) > 0 {
+		extend(status, &StatusExtension{Backups: backups})
 	}
-	m := status.ProtoReflect()
-	extension, err := proto.Marshal(&StatusExtension{Backups: backups})
+}
+
+// extend adds fields to a message of etcd.
+func extend(message, fields proto.Message) {
+	m := message.ProtoReflect()
+	extension, err := proto.Marshal(fields)
 	if err != nil {
 		return // impossible: the fields are numbers and valid text
 	}

@@ -6,5 +6,7 @@
 // of the snapshot in the first two phases, and the leader in the third (Holds). A voter keeps the log for a minute after the last
 // such report, which covers the change from one phase or leader to the next.
 //
+// Read replicas never slow the cluster down, and less log is kept for them (Pins). Each knows how far it is behind (Lag).
+//
 // The package starts no goroutines and reads no clock.
 package catchup

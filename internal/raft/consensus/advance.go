@@ -27,6 +27,7 @@ func (c *Core) Advance(now time.Time) (*Effects, error) {
 		return nil, c.failed
 	}
 	c.releaseReads()
+	c.refuseIfCutOff()
 	if (c.view.leads() && c.applied.Term == c.view.Term) != c.leaderReady {
 		c.leaderReady, c.leaderReadyIndex = !c.leaderReady, c.applied.Index
 		c.updateProgress()

@@ -218,7 +218,7 @@ func (c *Core) RefuseQueued() {
 	for _, p := range c.proposals.selectWaiting(func(p *Proposal) bool { return !p.proposed() }) {
 		c.answer(p, replication.ErrStopping)
 	}
-	c.abortReads()
+	c.abortReads(replication.ErrStopped)
 }
 
 // Stop answers everything that waits and returns the answers. No other method may be called after it.
@@ -226,7 +226,7 @@ func (c *Core) Stop() *Effects {
 	for _, p := range c.proposals.selectWaiting(func(*Proposal) bool { return true }) {
 		c.answer(p, unansweredError(p.proposed(), replication.ErrStopped, replication.ErrStopping))
 	}
-	c.abortReads()
+	c.abortReads(replication.ErrStopped)
 	return &Effects{Answers: c.effects.Answers, Reads: c.effects.Reads}
 }
 

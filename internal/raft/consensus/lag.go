@@ -7,6 +7,8 @@ import (
 	"go.etcd.io/raft/v3"
 	"go.etcd.io/raft/v3/raftpb"
 	"go.etcd.io/raft/v3/tracker"
+
+	"github.com/keelson-db/keelson/internal/state/membership"
 )
 
 const (
@@ -95,6 +97,7 @@ func (c *Core) checkLag() {
 type Progress struct {
 	Match         uint64 // the last entry that it is known to hold durably
 	Learner       bool
+	Replica       bool // the learner is a read replica
 	Active        bool // it has responded within the last election timeout
 	NeedsSnapshot bool // it needs a snapshot transfer
 	lastActive    time.Time
@@ -102,6 +105,11 @@ type Progress struct {
 
 // SilentFor returns how long the member has not responded, as of now. For a new leader the time starts with its term.
 func (p Progress) SilentFor(now time.Time) time.Duration { return now.Sub(p.lastActive) }
+
+// NeedsLog reports whether the member can be expected to continue with the entry after Match.
+func (p Progress) NeedsLog(now time.Time) bool {
+	return !p.NeedsSnapshot && p.SilentFor(now) < followerLogRetention
+}
 
 // updateProgress updates View.Progress.
 func (c *Core) updateProgress() {
@@ -120,6 +128,7 @@ func (c *Core) updateProgress() {
 			Match: pr.Match, Learner: kind == raft.ProgressTypeLearner, Active: pr.RecentActive,
 			NeedsSnapshot: pr.State == tracker.StateSnapshot, lastActive: before[id].lastActive,
 		}
+		p.Replica = p.Learner && c.config.Members.IsReplica(membership.ID(id))
 		if p.Active || p.lastActive.IsZero() {
 			p.lastActive = c.now
 		}
@@ -135,12 +144,13 @@ func (c *Core) ReportSnapshotTransfer(now time.Time, from, index uint64) {
 	c.lag.transfers[snapshotKey{from, index}] = now
 }
 
-// CompactableIndex returns the index after which followers and snapshot transfers may still need the log.
+// CompactableIndex returns the index after which followers and snapshot transfers may still need the log. Read replicas do not
+// count.
 func (c *Core) CompactableIndex(now time.Time) uint64 {
 	c.setTime(now)
 	keep := c.applied.Index
 	for _, p := range c.view.Progress {
-		if !p.NeedsSnapshot && now.Sub(p.lastActive) < followerLogRetention {
+		if !p.Replica && p.NeedsLog(now) {
 			keep = min(keep, p.Match)
 		}
 	}

@@ -181,11 +181,11 @@ func (c *Core) expireReads(list []*Read) []*Read {
 	})
 }
 
-// abortReads ends all waiting reads with ErrStopped.
-func (c *Core) abortReads() {
+// abortReads ends all waiting reads with an error.
+func (c *Core) abortReads(err error) {
 	for _, round := range c.readRounds {
-		c.answerReads(round.waiting, replication.ErrStopped)
+		c.answerReads(round.waiting, err)
 	}
-	c.answerReads(c.queuedReads, replication.ErrStopped)
+	c.answerReads(c.queuedReads, err)
 	c.readRounds, c.queuedReads = nil, nil
 }

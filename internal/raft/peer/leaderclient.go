@@ -91,6 +91,12 @@ func (m *Mesh) HoldLog(ctx context.Context, member, index uint64) error {
 	return err
 }
 
+// PinLog is HoldLog for a read replica, for which less is kept.
+func (m *Mesh) PinLog(ctx context.Context, member, index uint64) error {
+	_, err := m.Request(ctx, member, RequestPinLog, binary.BigEndian.AppendUint64(nil, index))
+	return err
+}
+
 // Lessor answers requests about leases with the deadlines of the leader. On other members it returns
 // lessor.ErrNotPrimary.
 type Lessor interface {

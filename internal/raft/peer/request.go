@@ -24,6 +24,7 @@ const (
 	RequestStatus         RequestKind = 6 // empty; response: the state of the member in JSON
 	RequestSelfReport     RequestKind = 7 // empty; response: a doctor.SelfReport
 	RequestLoad           RequestKind = 8 // a TopRequest in JSON; response: a TopResponse in JSON
+	RequestPinLog         RequestKind = 9 // log index (8) after which a read replica needs the log; empty response
 	requestDial           RequestKind = 5 // empty request and response: the receiver dials the sender, which then sends HTTP requests on that connection
 )
 

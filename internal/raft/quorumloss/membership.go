@@ -56,8 +56,8 @@ func readLogMembership(e *storage.Engine, l *raftlog.Log, view *state.View) (*lo
 func (lm *logMembership) applyChange(c command.MemberChange) {
 	id, err := membership.ID(c.Member), error(nil)
 	switch c.Kind {
-	case command.AddVoter, command.AddLearner:
-		err = lm.table.Add(lm.batch, membership.Member{ID: id, PeerURLs: c.PeerURLs, Learner: c.Kind == command.AddLearner})
+	case command.AddVoter, command.AddLearner, command.AddReplica:
+		err = lm.table.Add(lm.batch, membership.Member{ID: id, PeerURLs: c.PeerURLs, Learner: c.Kind.AddsLearner(), Replica: c.Kind == command.AddReplica})
 	case command.PromoteMember:
 		err = lm.table.Promote(lm.batch, id)
 	case command.RemoveMember:

@@ -213,13 +213,13 @@ func (s *Server) createSnapshot(to, least uint64, files bool, stop func()) (*sna
 	return v, nil
 }
 
-// OldestIndex returns the lowest applied index of the snapshots that are being fetched. Their receivers will need the
+// OldestIndex returns the lowest applied index of the snapshots that certain members are fetching. They will need the
 // log after that index. ok is false if there are none.
-func (s *Server) OldestIndex() (index uint64, ok bool) {
+func (s *Server) OldestIndex(counts func(to uint64) bool) (index uint64, ok bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, v := range s.snapshots {
-		if v.index != 0 && (!ok || v.index < index) {
+		if v.index != 0 && counts(v.to) && (!ok || v.index < index) {
 			index, ok = v.index, true
 		}
 	}

@@ -42,6 +42,7 @@ func (p *planner) planExisting(ctx context.Context, listed initialCluster) (Plan
 	if err != nil {
 		return Plan{}, fmt.Errorf("cannot fetch cluster info from peer urls: %w", err)
 	}
+	listed = cluster.dropReplicas(listed, p.config.Name)
 	local, err := p.findLocalMember(ctx, listed, cluster)
 	if err != nil {
 		return Plan{}, fmt.Errorf("error validating peerURLs: %w; the running cluster has %s, and %s lists %s: "+
@@ -54,6 +55,28 @@ func (p *planner) planExisting(ctx context.Context, listed initialCluster) (Plan
 		return p.rejoin(ctx, &BootstrappedError{Cluster: cluster.id, ID: local, Sources: cluster.otherPeerURLs(local), started: true})
 	}
 	return cluster.plan(local), nil
+}
+
+// dropReplicas removes the read replicas from the cluster, and returns the list without them. They come and go, so a new member
+// neither has to list them nor waits for their versions.
+func (c *remoteCluster) dropReplicas(listed initialCluster, local string) initialCluster {
+	var urls []string
+	c.members = slices.DeleteFunc(c.members, func(m membership.Member) bool {
+		if m.Replica {
+			urls = append(urls, m.PeerURLs...)
+		}
+		return m.Replica
+	})
+	rest := initialCluster{}
+	for name, own := range listed {
+		if name != local {
+			own = without(own, urls)
+		}
+		if len(own) > 0 {
+			rest[name] = own
+		}
+	}
+	return rest
 }
 
 // memberListSource names the source of the member list for error messages.

@@ -19,6 +19,8 @@ import (
 const (
 	// JoinPath is the path on the peer port for requests to join the cluster: a POST of a JoinRequest.
 	JoinPath = "/members/join"
+	// JoinReplicaPath is that path for a read replica. A release without replicas would ignore a field and add a learner.
+	JoinReplicaPath = JoinPath + "/replica"
 
 	// joinTimeout is the timeout of a join, over all members and retries.
 	joinTimeout = time.Minute
@@ -43,6 +45,8 @@ type JoinRequest struct {
 	Secret string `json:"secret,omitempty"`
 	// Replaces is the member's ID before it lost its data; 0 for a new member.
 	Replaces membership.ID `json:"replaces,omitempty"`
+	// Replica says that the request was sent to JoinReplicaPath.
+	Replica bool `json:"-"`
 }
 
 // JoinResponse describes the cluster to a member that has joined it.
@@ -52,12 +56,15 @@ type JoinResponse struct {
 	Local   membership.ID
 	// Members are all members, including the new one.
 	Members []membership.Member
+	// Leader is the ID of the leader; 0 if it is not known.
+	Leader membership.ID
 }
 
 // joinResponseBody is the JSON form of a JoinResponse. The cluster ID is in a header.
 type joinResponseBody struct {
 	ID      membership.ID       `json:"id"`
 	Members []membership.Member `json:"members"`
+	Leader  membership.ID       `json:"leader,omitempty"`
 }
 
 // planJoin asks the members in --join to add this one.
@@ -124,7 +131,7 @@ func (p *planner) requestJoin(ctx context.Context, urls []string, replaces membe
 				return plan, nil
 			}
 			if no, ok := errors.AsType[*statusError](failed); ok && no.status < http.StatusInternalServerError {
-				return Plan{}, fmt.Errorf("the member at %s refuses: %w%s", u, failed, no.hint())
+				return Plan{}, fmt.Errorf("the member at %s refuses: %w%s", u, failed, no.hint(p.config.ReadReplica))
 			}
 			p.log.Warn("a member could not add this one yet: retrying", "url", u, "error", failed.Error())
 		}
@@ -150,7 +157,11 @@ func (p *planner) sendJoinRequest(ctx context.Context, u string, token Token, bo
 			return Plan{}, err
 		}
 	}
-	request, err := http.NewRequestWithContext(ctx, http.MethodPost, u+JoinPath, bytes.NewReader(body))
+	path := JoinPath
+	if p.config.ReadReplica {
+		path = JoinReplicaPath
+	}
+	request, err := http.NewRequestWithContext(ctx, http.MethodPost, u+path, bytes.NewReader(body))
 	if err != nil {
 		return Plan{}, err
 	}
@@ -174,5 +185,6 @@ func parseJoinResponse(body []byte, header http.Header) (Plan, error) {
 	if _, ok := cluster.find(answer.ID); !ok {
 		return Plan{}, fmt.Errorf("read the answer: the new member %x is not on the list", uint64(answer.ID))
 	}
+	cluster.leader = answer.Leader
 	return cluster.plan(answer.ID), nil
 }

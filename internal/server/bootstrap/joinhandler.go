@@ -27,7 +27,7 @@ var (
 	ErrJoinUnavailable = errors.New("the cluster cannot add a member now")
 )
 
-// JoinHandler returns the handler for JoinPath. admit adds the member or returns an error. Until the new member has
+// JoinHandler returns the handler for JoinPath and JoinReplicaPath. admit adds the member or returns an error. Until the new member has
 // started, admit must return the same response for the same peer URLs: the member may have crashed before it stored the
 // first response.
 func JoinHandler(admit func(ctx context.Context, r JoinRequest) (JoinResponse, error)) http.Handler {
@@ -42,6 +42,7 @@ func JoinHandler(admit func(ctx context.Context, r JoinRequest) (JoinResponse, e
 			http.Error(w, err.Error(), http.StatusBadRequest)
 			return
 		}
+		request.Replica = r.URL.Path == JoinReplicaPath
 		response, err := admit(r.Context(), request)
 		if err != nil {
 			http.Error(w, err.Error(), joinStatus(err))
@@ -83,7 +84,7 @@ func readJoinRequest(w http.ResponseWriter, r *http.Request) (JoinRequest, error
 }
 
 func writeJoinResponse(w http.ResponseWriter, response JoinResponse) {
-	body, err := json.Marshal(joinResponseBody{response.Local, response.Members})
+	body, err := json.Marshal(joinResponseBody{response.Local, response.Members, response.Leader})
 	if err != nil {
 		http.Error(w, err.Error(), http.StatusInternalServerError)
 		return

@@ -36,6 +36,7 @@ type peerClient struct {
 type remoteCluster struct {
 	id      uint64
 	members []membership.Member
+	leader  membership.ID // 0 if it is not known
 }
 
 // String returns the members in the format of --initial-cluster. Members that have not started have no name yet.
@@ -60,16 +61,21 @@ func (c *remoteCluster) find(id membership.ID) (membership.Member, bool) {
 	return membership.Member{}, false
 }
 
-// otherPeerURLs returns the sorted peer URLs of all members except the local one.
+// otherPeerURLs returns the sorted peer URLs of the other members, with those of the leader last, to spare it. It leaves out read
+// replicas, which may be far away or behind.
 func (c *remoteCluster) otherPeerURLs(local membership.ID) []string {
-	var all []string
+	var all, leading []string
 	for _, m := range c.members {
-		if m.ID != local {
+		switch {
+		case m.ID == local, m.Replica:
+		case m.ID == c.leader:
+			leading = m.PeerURLs
+		default:
 			all = append(all, m.PeerURLs...)
 		}
 	}
 	slices.Sort(all)
-	return all
+	return append(all, leading...)
 }
 
 // plan returns the Plan of a member of the running cluster.
@@ -194,9 +200,12 @@ type statusError struct {
 func (e *statusError) Error() string { return fmt.Sprintf("status %d: %s", e.status, e.text) }
 
 // hint returns an explanation to append to the error; empty if the text is enough.
-func (e *statusError) hint() string {
-	if e.status == http.StatusNotFound {
-		return "; is that the peer port of a member of Keelson?"
+func (e *statusError) hint(replica bool) string {
+	switch {
+	case e.status != http.StatusNotFound:
+		return ""
+	case replica:
+		return "; that is no peer port of Keelson, or its release has no read replicas: upgrade all members first"
 	}
-	return ""
+	return "; is that the peer port of a member of Keelson?"
 }

@@ -32,7 +32,7 @@ type Follower struct {
 
 // Cluster gives access to the cluster's members.
 type Cluster interface {
-	// Followers returns all other members, or none if this member does not lead.
+	// Followers returns all other members except read replicas, or none if this member does not lead.
 	Followers() []Follower
 	// ChangeMembershipInTerm carries out one membership change if this member leads in the given term.
 	ChangeMembershipInTerm(ctx context.Context, term uint64, c command.MemberChange) (state.Result, error)

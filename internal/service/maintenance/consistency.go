@@ -131,6 +131,9 @@ func (c *ConsistencyChecker) checkEarlierResult() error {
 // replaceMemberHint is the advice to the operator of a member that differs.
 const replaceMemberHint = "start this member with --auto-rejoin, or remove it and let a new one join, which also clears the alarm"
 
+// replaceReplicaHint is that advice for a read replica.
+const replaceReplicaHint = "the cluster goes on without this read replica: start it with --auto-rejoin, or remove it and let a new one join"
+
 // handleMark reports this member's hash for a mark, once, and then evaluates all reports for it. late is set if there
 // is a newer mark.
 func (c *ConsistencyChecker) handleMark(ctx context.Context, m state.Mark, late bool) error {
@@ -149,6 +152,9 @@ func (c *ConsistencyChecker) handleMark(ctx context.Context, m state.Mark, late 
 		return nil
 	}
 	seen.evaluated = true
+	if c.opts.Machine.Members().LocalIsReplica() {
+		return c.stopReplica(ctx, m, v)
+	}
 	if v.undecided {
 		c.opts.Logger.Error("members differ and none of them is known to be in the majority: raising the alarm CORRUPT, writes are refused from now on; "+
 			"find out from the members' logs which one has the right data, and replace the others", "mark", fmt.Sprintf("%x", m.ID), "revision", int64(m.Rev))
@@ -162,6 +168,17 @@ func (c *ConsistencyChecker) handleMark(ctx context.Context, m state.Mark, late 
 	c.logDifference(ctx, m, v)
 	return errors.Join(fmt.Errorf("%w: members %s agree on other data; the first difference is in the log. The alarm CORRUPT was raised; "+
 		"%s", ErrDiverged, hexIDs(v.others), replaceMemberHint), noted)
+}
+
+// stopReplica returns ErrDiverged if this read replica differs from the majority. Voters that differ raise the alarm themselves.
+func (c *ConsistencyChecker) stopReplica(ctx context.Context, m state.Mark, v comparison) error {
+	if !v.differs {
+		return nil
+	}
+	noted := c.opts.Machine.SetDiverged(m.Rev)
+	c.logDifference(ctx, m, v)
+	return errors.Join(fmt.Errorf("%w: members %s agree on other data; the first difference is in the log; %s",
+		ErrDiverged, hexIDs(v.others), replaceReplicaHint), noted)
 }
 
 // proposeReport proposes a report with the hash of this member's state at a mark.

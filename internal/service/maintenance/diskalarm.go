@@ -29,7 +29,7 @@ func (q *Quota) DiskFull() bool {
 // checkDisk raises the alarm if the disk requires it.
 func (q *Quota) checkDisk(ctx context.Context) {
 	d := &q.disk
-	d.needed = q.opts.Disk.Level() == diskspace.Full && !q.opts.QuorumHasSpace(ctx)
+	d.needed = q.opts.Disk.Level() == diskspace.Full && !q.opts.Machine.Members().LocalIsReplica() && !q.opts.QuorumHasSpace(ctx)
 	if !d.needed || q.alarmed() || d.unsure && q.opts.Disk.Blocked() {
 		return
 	}

@@ -13,14 +13,16 @@
 //   - ConsistencyChecker lets the members compare their data, and stops a member that differs from the majority.
 //   - FeatureLevelUpgrader raises the cluster's feature level when every member supports the next one.
 //   - Autopilot promotes learners that have caught up, and removes dead members that have a replacement.
+//   - ReplicaRemover removes read replicas that are gone.
 //   - MemoryReleaser returns memory to the operating system after the start and after a load.
 //
 // # Goroutines
 //
 // The package starts no goroutines: the server starts Run of each job. RevisionGC, Reclaimer and LogCompactor do not change
 // replicated state. The other jobs change it by proposing commands in the name of the member itself. Compactor,
-// FeatureLevelUpgrader and Autopilot act only on the leader. An alarm is raised and cleared by the member that it belongs
-// to. After a crash, every job simply starts again.
+// FeatureLevelUpgrader, Autopilot and ReplicaRemover act only on the leader. An alarm is raised and cleared by the member that it
+// belongs to. A read replica raises none, because an alarm stops the writes of the whole cluster. After a crash, every job simply
+// starts again.
 //
 // # Limits
 //

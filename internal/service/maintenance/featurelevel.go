@@ -3,6 +3,7 @@ package maintenance
 import (
 	"context"
 	"log/slog"
+	"slices"
 	"time"
 
 	"github.com/keelson-db/keelson/internal/base/ctxtime"
@@ -11,8 +12,12 @@ import (
 	"github.com/keelson-db/keelson/internal/state/membership"
 )
 
-// featureLevelInterval is the time between two attempts to raise the cluster's feature level.
-const featureLevelInterval = time.Second
+const (
+	// featureLevelInterval is the time between two attempts to raise the cluster's feature level.
+	featureLevelInterval = time.Second
+	// MaxReplicaLevelWait is how long the level waits for read replicas alone. One that is not upgraded by then is refused until it is.
+	MaxReplicaLevelWait = time.Hour
+)
 
 // FeatureLevelUpgraderOptions are the settings of FeatureLevelUpgrader.
 type FeatureLevelUpgraderOptions struct {
@@ -24,11 +29,14 @@ type FeatureLevelUpgraderOptions struct {
 
 // FeatureLevelUpgrader raises the cluster's feature level once every member runs a release that supports the next one, so
 // that a rolling upgrade needs no final manual step.
-type FeatureLevelUpgrader struct{ opts FeatureLevelUpgraderOptions }
+type FeatureLevelUpgrader struct {
+	opts         FeatureLevelUpgraderOptions
+	waitingSince time.Time // for read replicas alone; zero if it does not
+}
 
 // NewFeatureLevelUpgrader returns a FeatureLevelUpgrader job with the given options.
 func NewFeatureLevelUpgrader(o FeatureLevelUpgraderOptions) *FeatureLevelUpgrader {
-	return &FeatureLevelUpgrader{o}
+	return &FeatureLevelUpgrader{opts: o}
 }
 
 // Run raises the level when possible, until the context is done.
@@ -40,7 +48,7 @@ func (l *FeatureLevelUpgrader) Run(ctx context.Context) error {
 }
 
 func (l *FeatureLevelUpgrader) raise(ctx context.Context) {
-	to := lowestLevel(l.opts.Machine.Members())
+	to := l.target(time.Now(), l.opts.Machine.Members().List(), l.opts.Machine.Level())
 	if _, leads := l.opts.Leadership.Leading(); !leads || to <= l.opts.Machine.Level() {
 		return
 	}
@@ -51,11 +59,26 @@ func (l *FeatureLevelUpgrader) raise(ctx context.Context) {
 	l.opts.Logger.Info("raised the cluster's feature level: the releases of all members support it", "level", to)
 }
 
+// target returns the level that a cluster at the current one may have.
+func (l *FeatureLevelUpgrader) target(now time.Time, members []membership.Member, current uint32) uint32 {
+	all := lowestLevel(members)
+	others := lowestLevel(slices.DeleteFunc(members, func(m membership.Member) bool { return m.Replica }))
+	switch {
+	case others <= max(all, current):
+		l.waitingSince = time.Time{}
+	case l.waitingSince.IsZero():
+		l.waitingSince = now
+	case now.Sub(l.waitingSince) >= MaxReplicaLevelWait:
+		return others
+	}
+	return all
+}
+
 // lowestLevel returns the highest level that all members support. A member that has not announced a level
 // counts as level 0.
-func lowestLevel(t *membership.Table) uint32 {
+func lowestLevel(members []membership.Member) uint32 {
 	lowest := uint32(command.Level)
-	for _, m := range t.List() {
+	for _, m := range members {
 		lowest = min(lowest, m.Level)
 	}
 	return lowest

@@ -22,6 +22,9 @@ const (
 	// MaxHeldLogBytes takes the place of MaxRetainedLogBytes while a member is catching up (bytes). Above MaxRetainedLogBytes, the
 	// log takes at most half of the space that its volume has for it, so that it never makes the disk short.
 	MaxHeldLogBytes = 64 << 30
+	// MaxReplicaLogBytes is the size of the raft log up to which it is kept for read replicas (bytes). It is below
+	// MaxRetainedLogBytes, so that a slow replica costs no voter and no backup its part of the log.
+	MaxReplicaLogBytes = MaxRetainedLogBytes / 2
 	// holdGrace is how long MaxHeldLogBytes still applies after a member has caught up. The log shrinks meanwhile, so that its
 	// size does not count against the other readers.
 	holdGrace = time.Minute
@@ -59,6 +62,8 @@ type LogCompactorOptions struct {
 	Machine   *state.Machine
 	Followers LogReader
 	Backups   []LogReader
+	// Replicas returns the indexes after which read replicas need the log. It may be nil.
+	Replicas func() []uint64
 	// CatchingUp reports whether Followers includes a member that is catching up and makes progress. It may be nil.
 	CatchingUp func() bool
 	// StartDelay is how long the log of a member with peers is left alone after a start, until it has heard who needs it.
@@ -80,6 +85,7 @@ type LogCompactor struct {
 	opts                       LogCompactorOptions
 	maxBytes, maxRetainedBytes int64
 	heldAt                     time.Time // when a member was last catching up
+	truncated                  uint64    // the last index that was dropped; 0 before the first truncation
 	warned                     bool      // the log exceeds the limit for such members
 }
 
@@ -162,6 +168,24 @@ func (c *LogCompactor) retains(size int64) bool {
 	return size <= limit
 }
 
+// spareReplicas lowers the index up to which a log of this size is truncated to what read replicas need. Above their limit it gives
+// up those in the older half, so that one slow replica does not cost the others a snapshot.
+func (c *LogCompactor) spareReplicas(to uint64, size int64) uint64 {
+	if c.opts.Replicas == nil {
+		return to
+	}
+	oldest := c.truncated
+	if size > c.limit(MaxReplicaLogBytes, MaxCatchUpLogBytes/2) {
+		oldest = (oldest + c.opts.Machine.Applied().Index + 1) / 2
+	}
+	for _, index := range c.opts.Replicas() {
+		if index >= oldest {
+			to = min(to, index)
+		}
+	}
+	return to
+}
+
 // compact truncates the log as far as possible, and reports whether a flush of the engine would allow more.
 func (c *LogCompactor) compact() (unflushed bool, err error) {
 	durable, err := c.opts.Machine.DurableApplied()
@@ -178,7 +202,8 @@ func (c *LogCompactor) compact() (unflushed bool, err error) {
 			to = min(to, b.CompactableIndex())
 		}
 	}
-	unflushed = to > durable.Index
+	to = c.spareReplicas(to, size)
+	unflushed, c.truncated = to > durable.Index, max(c.truncated, min(to, durable.Index))
 	if err := c.opts.Log.Compact(min(to, durable.Index)); err != nil {
 		return false, fmt.Errorf("truncate the raft log: %w", err)
 	}

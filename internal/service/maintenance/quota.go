@@ -27,6 +27,8 @@ const (
 	raiseAlarmTimeout = time.Second
 	// gcWaitTimeout is how long a request that does not fit waits for the removal of compacted versions.
 	gcWaitTimeout = time.Second
+	// refusalLogInterval is the time between two log lines of a read replica about refused requests.
+	refusalLogInterval = time.Minute
 )
 
 // QuotaOptions are the settings of a Quota.
@@ -67,7 +69,8 @@ type Quota struct {
 	// automatically; one that an operator raised must be cleared by an operator.
 	ownsAlarm atomic.Bool
 
-	disk diskAlarm
+	disk     diskAlarm
+	warnedAt time.Time // when a read replica last logged a refusal; Run owns it
 }
 
 // NewQuota returns a Quota with the given options.
@@ -211,6 +214,14 @@ func (q *Quota) raise(ctx context.Context) {
 	cost := q.refused
 	q.refused = 0
 	q.mu.Unlock()
+	if q.opts.Machine.Members().LocalIsReplica() {
+		if time.Since(q.warnedAt) >= refusalLogInterval {
+			q.warnedAt = time.Now()
+			q.opts.Logger.Warn("this read replica has reached its quota and refuses its clients' writes that need more space: "+
+				"delete keys and compact, or raise --quota-backend-bytes", "size", q.Size(), "quota", q.opts.Bytes)
+		}
+		return
+	}
 	if q.alarmed() {
 		if q.ownsAlarm.Load() { // several requests were refused at the same time
 			q.needed.Store(max(q.needed.Load(), cost))

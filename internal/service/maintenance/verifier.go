@@ -38,7 +38,7 @@ type ChecksumVerifierOptions struct {
 }
 
 // ChecksumVerifier verifies the records that this member has stored against their checksums, and raises the CORRUPT
-// alarm for this member if a record is damaged.
+// alarm for this member if a record is damaged. A read replica stops instead.
 type ChecksumVerifier struct {
 	opts        ChecksumVerifierOptions
 	verifiedRev mvcc.Rev // the compaction up to which records were last checked
@@ -98,6 +98,8 @@ func (c *ChecksumVerifier) verify(ctx context.Context, upTo mvcc.Rev) (found boo
 	switch {
 	case ctx.Err() != nil:
 		return false, nil
+	case ok && c.opts.Machine.Members().LocalIsReplica():
+		return true, errors.Join(fmt.Errorf("%w: %w; %s", ErrDiverged, damaged, replaceReplicaHint), c.opts.Machine.SetDiverged(upTo))
 	case ok:
 		c.raiseAlarm(ctx, damaged)
 		return true, nil

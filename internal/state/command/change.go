@@ -14,7 +14,11 @@ const (
 	AddLearner    ChangeKind = 2
 	PromoteMember ChangeKind = 3
 	RemoveMember  ChangeKind = 4
+	AddReplica    ChangeKind = 5 // from the level ReadReplicas on
 )
+
+// AddsLearner reports whether a change adds a member that raft treats as a learner.
+func (k ChangeKind) AddsLearner() bool { return k == AddLearner || k == AddReplica }
 
 // MemberChange adds, promotes or removes one member. It is not part of an entry with other commands: it has an
 // entry of its own, a raft configuration change, and is stored in that entry's context.
@@ -43,7 +47,7 @@ func DecodeChange(b []byte) (id uint64, c MemberChange, err error) {
 	id = binary.BigEndian.Uint64(b[1:])
 	d := reader{b: b[1+headerBytes:]}
 	c = MemberChange{Kind: ChangeKind(b[headerBytes]), Member: d.uvarint(), PeerURLs: d.strings()}
-	if c.Kind < AddVoter || c.Kind > RemoveMember {
+	if c.Kind < AddVoter || c.Kind > AddReplica {
 		return 0, c, fmt.Errorf("membership change of kind %d: %w", c.Kind, ErrUnknownKind)
 	}
 	return id, c, d.end()

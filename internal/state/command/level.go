@@ -9,7 +9,7 @@ package command
 //	3  clusters created from an etcd's data: a user's epoch is derived from the password's hash
 //	4  the time and the author of each write
 //	5  purges of history
-//	6  quotas by prefix, updates as deltas, large records apart from their keys
+//	6  quotas by prefix, updates as deltas, large records apart from their keys, read replicas
 const Level = 6
 
 // HashedEpochs is the level from which on a user's epoch is derived from the password's hash. Members that
@@ -27,6 +27,9 @@ const Quotas = 6
 
 // LargeRecords is the level from which on large records are stored apart from their keys.
 const LargeRecords = 6
+
+// ReadReplicas is the level from which on a learner can be a read replica.
+const ReadReplicas = 6
 
 // levelOf returns the level that introduced a kind of command.
 func levelOf(k Kind) uint32 {

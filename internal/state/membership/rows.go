@@ -10,8 +10,8 @@ import (
 // The row of the cluster's identity: format (1 byte), cluster ID (8 bytes), local member ID (8 bytes), big
 // endian.
 //
-// The row of a member, format 2: format (1 byte), kind (1 byte: 0 voter, 1 learner, 2 removed), name, peer
-// URLs, client URLs, incarnation (8 bytes, big endian), level (uvarint), version. The row of a removed member
+// The row of a member, format 2: format (1 byte), kind (1 byte: 0 voter, 1 learner, 2 removed, 3 read replica), name,
+// peer URLs, client URLs, incarnation (8 bytes, big endian), level (uvarint), version. The row of a removed member
 // ends after the kind. A string is its length (uvarint) and its bytes, a list is its length (uvarint) and its
 // strings. Rows of format 1 end after the client URLs and cannot be of a removed member; they are read but no
 // longer written.
@@ -26,6 +26,7 @@ const (
 	rowVoter   = 0
 	rowLearner = 1
 	rowRemoved = 2
+	rowReplica = 3
 )
 
 func encodeIdentity(cluster uint64, local ID) []byte {
@@ -44,7 +45,10 @@ func saveRemoved(b *storage.Batch, id ID) {
 // Encode returns the encoded row of a member, which does not contain its ID.
 func Encode(m Member) []byte {
 	kind := byte(rowVoter)
-	if m.Learner {
+	switch {
+	case m.Replica:
+		kind = rowReplica
+	case m.Learner:
 		kind = rowLearner
 	}
 	b := storage.AppendText([]byte{rowFormat, kind}, m.Name)
@@ -58,13 +62,13 @@ func Encode(m Member) []byte {
 // decodeRow decodes the row of a member. If removed is set, only the ID of m is valid.
 func decodeRow(id ID, row *storage.RowReader) (m Member, removed bool) {
 	format, kind := row.Format(rowFormat), row.Byte()
-	if kind > rowRemoved || kind == rowRemoved && format == rowFormatV1 {
+	if kind > rowReplica || kind >= rowRemoved && format == rowFormatV1 {
 		row.Fail("the kind of member is not known")
 	}
 	if kind == rowRemoved {
 		return Member{ID: id}, true
 	}
-	m = Member{ID: id, Learner: kind == rowLearner, Name: row.Text(), PeerURLs: row.Texts(), ClientURLs: row.Texts()}
+	m = Member{ID: id, Learner: kind != rowVoter, Replica: kind == rowReplica, Name: row.Text(), PeerURLs: row.Texts(), ClientURLs: row.Texts()}
 	if format == rowFormatV1 {
 		return m, false
 	}

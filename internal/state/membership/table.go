@@ -32,6 +32,8 @@ type Member struct {
 	Learner    bool     `json:"isLearner,omitempty"`
 	Name       string   `json:"name,omitempty"`       // empty until the member has published it
 	ClientURLs []string `json:"clientURLs,omitempty"` // empty until the member has published them
+	// Replica marks a learner as a read replica: it serves clients, and the cluster never waits for it.
+	Replica bool `json:"isReadReplica,omitempty"`
 	// Incarnation identifies the data directory of the member; 0 until the member has published it. A member
 	// that starts with another one has lost its data.
 	Incarnation uint64 `json:"-"`
@@ -143,7 +145,7 @@ func (t *Table) Add(b *storage.Batch, m Member) error {
 	return nil
 }
 
-// Promote makes a learner a voter.
+// Promote makes a learner a voter. Only disaster recovery promotes a read replica.
 func (t *Table) Promote(b *storage.Batch, id ID) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -156,7 +158,7 @@ func (t *Table) Promote(b *storage.Batch, id ID) error {
 	case !m.Learner:
 		return ErrNotLearner
 	}
-	m.Learner = false
+	m.Learner, m.Replica = false, false
 	t.put(b, m)
 	return nil
 }
@@ -256,6 +258,16 @@ func (t *Table) Get(id ID) (Member, bool) {
 	m, ok := t.members[id]
 	return m, ok
 }
+
+// IsReplica reports whether a member is a read replica.
+func (t *Table) IsReplica(id ID) bool {
+	t.mu.RLock()
+	defer t.mu.RUnlock()
+	return t.members[id].Replica
+}
+
+// LocalIsReplica reports whether the local member is a read replica.
+func (t *Table) LocalIsReplica() bool { return t.IsReplica(t.local) }
 
 // ClusterID returns the cluster's ID.
 func (t *Table) ClusterID() uint64 { return t.cluster }
