@@ -91,7 +91,7 @@ func TestOpenRejectsDamagedRows(t *testing.T) {
 	}
 	for _, bad := range [][]byte{
 		append(bytes.Clone(row), 0), append([]byte{3}, row[1:]...), append([]byte{1}, row[1:]...),
-		append([]byte{2, 2}, row[2:]...), append([]byte{2, 3}, row[2:]...), {1, 2},
+		append([]byte{2, 2}, row[2:]...), append([]byte{2, 4}, row[2:]...), {1, 2},
 	} {
 		set(key, bad)
 		if table, err := Open(e); err == nil {
