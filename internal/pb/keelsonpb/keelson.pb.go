@@ -1090,7 +1090,9 @@ type StatusExtension struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Backups []*BackupStatus        `protobuf:"bytes,1001,rep,name=backups,proto3" json:"backups,omitempty"`
 	// Set if the member is a read replica.
-	ReadReplica   *ReplicaStatus `protobuf:"bytes,1002,opt,name=read_replica,json=readReplica,proto3" json:"read_replica,omitempty"`
+	ReadReplica *ReplicaStatus `protobuf:"bytes,1002,opt,name=read_replica,json=readReplica,proto3" json:"read_replica,omitempty"`
+	// Set while the member catches up after its start.
+	CatchingUp    *CatchUpStatus `protobuf:"bytes,1100,opt,name=catching_up,json=catchingUp,proto3" json:"catching_up,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1139,6 +1141,77 @@ func (x *StatusExtension) GetReadReplica() *ReplicaStatus {
 	return nil
 }
 
+func (x *StatusExtension) GetCatchingUp() *CatchUpStatus {
+	if x != nil {
+		return x.CatchingUp
+	}
+	return nil
+}
+
+// CatchUpStatus is how far a member is from having caught up.
+type CatchUpStatus struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// "fetching" a snapshot, or "replaying" the log.
+	Phase string `protobuf:"bytes,1,opt,name=phase,proto3" json:"phase,omitempty"`
+	// What remains of the phase: bytes of the snapshot, or entries of the log.
+	Left uint64 `protobuf:"varint,2,opt,name=left,proto3" json:"left,omitempty"`
+	// How long the phase will take at the recent rate; 0 if the remainder is not shrinking.
+	SecondsLeft   int64 `protobuf:"varint,3,opt,name=seconds_left,json=secondsLeft,proto3" json:"seconds_left,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CatchUpStatus) Reset() {
+	*x = CatchUpStatus{}
+	mi := &file_internal_pb_keelsonpb_keelson_proto_msgTypes[15]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CatchUpStatus) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CatchUpStatus) ProtoMessage() {}
+
+func (x *CatchUpStatus) ProtoReflect() protoreflect.Message {
+	mi := &file_internal_pb_keelsonpb_keelson_proto_msgTypes[15]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CatchUpStatus.ProtoReflect.Descriptor instead.
+func (*CatchUpStatus) Descriptor() ([]byte, []int) {
+	return file_internal_pb_keelsonpb_keelson_proto_rawDescGZIP(), []int{15}
+}
+
+func (x *CatchUpStatus) GetPhase() string {
+	if x != nil {
+		return x.Phase
+	}
+	return ""
+}
+
+func (x *CatchUpStatus) GetLeft() uint64 {
+	if x != nil {
+		return x.Left
+	}
+	return 0
+}
+
+func (x *CatchUpStatus) GetSecondsLeft() int64 {
+	if x != nil {
+		return x.SecondsLeft
+	}
+	return 0
+}
+
 // MemberExtension has the fields that Keelson adds to etcd's Member. Field 1000 is the version of Keelson.
 type MemberExtension struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1150,7 +1223,7 @@ type MemberExtension struct {
 
 func (x *MemberExtension) Reset() {
 	*x = MemberExtension{}
-	mi := &file_internal_pb_keelsonpb_keelson_proto_msgTypes[15]
+	mi := &file_internal_pb_keelsonpb_keelson_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1162,7 +1235,7 @@ func (x *MemberExtension) String() string {
 func (*MemberExtension) ProtoMessage() {}
 
 func (x *MemberExtension) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_pb_keelsonpb_keelson_proto_msgTypes[15]
+	mi := &file_internal_pb_keelsonpb_keelson_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1175,7 +1248,7 @@ func (x *MemberExtension) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MemberExtension.ProtoReflect.Descriptor instead.
 func (*MemberExtension) Descriptor() ([]byte, []int) {
-	return file_internal_pb_keelsonpb_keelson_proto_rawDescGZIP(), []int{15}
+	return file_internal_pb_keelsonpb_keelson_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *MemberExtension) GetReadReplica() bool {
@@ -1200,7 +1273,7 @@ type ReplicaStatus struct {
 
 func (x *ReplicaStatus) Reset() {
 	*x = ReplicaStatus{}
-	mi := &file_internal_pb_keelsonpb_keelson_proto_msgTypes[16]
+	mi := &file_internal_pb_keelsonpb_keelson_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1212,7 +1285,7 @@ func (x *ReplicaStatus) String() string {
 func (*ReplicaStatus) ProtoMessage() {}
 
 func (x *ReplicaStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_pb_keelsonpb_keelson_proto_msgTypes[16]
+	mi := &file_internal_pb_keelsonpb_keelson_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1225,7 +1298,7 @@ func (x *ReplicaStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplicaStatus.ProtoReflect.Descriptor instead.
 func (*ReplicaStatus) Descriptor() ([]byte, []int) {
-	return file_internal_pb_keelsonpb_keelson_proto_rawDescGZIP(), []int{16}
+	return file_internal_pb_keelsonpb_keelson_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *ReplicaStatus) GetLagMs() int64 {
@@ -1283,7 +1356,7 @@ type BackupStatus struct {
 
 func (x *BackupStatus) Reset() {
 	*x = BackupStatus{}
-	mi := &file_internal_pb_keelsonpb_keelson_proto_msgTypes[17]
+	mi := &file_internal_pb_keelsonpb_keelson_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1295,7 +1368,7 @@ func (x *BackupStatus) String() string {
 func (*BackupStatus) ProtoMessage() {}
 
 func (x *BackupStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_pb_keelsonpb_keelson_proto_msgTypes[17]
+	mi := &file_internal_pb_keelsonpb_keelson_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1308,7 +1381,7 @@ func (x *BackupStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupStatus.ProtoReflect.Descriptor instead.
 func (*BackupStatus) Descriptor() ([]byte, []int) {
-	return file_internal_pb_keelsonpb_keelson_proto_rawDescGZIP(), []int{17}
+	return file_internal_pb_keelsonpb_keelson_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *BackupStatus) GetStore() string {
@@ -1486,10 +1559,16 @@ const file_internal_pb_keelsonpb_keelson_proto_rawDesc = "" +
 	"\x13PurgeStatusResponse\x124\n" +
 	"\x06header\x18\x01 \x01(\v2\x1c.etcdserverpb.ResponseHeaderR\x06header\x125\n" +
 	"\bprogress\x18\x02 \x03(\v2\x19.keelson.v1.PurgeProgressR\bprogress\x12\x18\n" +
-	"\abackups\x18\x03 \x03(\tR\abackups\"\x85\x01\n" +
+	"\abackups\x18\x03 \x03(\tR\abackups\"\xc2\x01\n" +
 	"\x0fStatusExtension\x123\n" +
 	"\abackups\x18\xe9\a \x03(\v2\x18.keelson.v1.BackupStatusR\abackups\x12=\n" +
-	"\fread_replica\x18\xea\a \x01(\v2\x19.keelson.v1.ReplicaStatusR\vreadReplica\"5\n" +
+	"\fread_replica\x18\xea\a \x01(\v2\x19.keelson.v1.ReplicaStatusR\vreadReplica\x12;\n" +
+	"\vcatching_up\x18\xcc\b \x01(\v2\x19.keelson.v1.CatchUpStatusR\n" +
+	"catchingUp\"\\\n" +
+	"\rCatchUpStatus\x12\x14\n" +
+	"\x05phase\x18\x01 \x01(\tR\x05phase\x12\x12\n" +
+	"\x04left\x18\x02 \x01(\x04R\x04left\x12!\n" +
+	"\fseconds_left\x18\x03 \x01(\x03R\vsecondsLeft\"5\n" +
 	"\x0fMemberExtension\x12\"\n" +
 	"\fread_replica\x18\xe9\a \x01(\bR\vreadReplica\"`\n" +
 	"\rReplicaStatus\x12\x15\n" +
@@ -1534,7 +1613,7 @@ func file_internal_pb_keelsonpb_keelson_proto_rawDescGZIP() []byte {
 	return file_internal_pb_keelsonpb_keelson_proto_rawDescData
 }
 
-var file_internal_pb_keelsonpb_keelson_proto_msgTypes = make([]protoimpl.MessageInfo, 18)
+var file_internal_pb_keelsonpb_keelson_proto_msgTypes = make([]protoimpl.MessageInfo, 19)
 var file_internal_pb_keelsonpb_keelson_proto_goTypes = []any{
 	(*Version)(nil),                     // 0: keelson.v1.Version
 	(*VersionsRequest)(nil),             // 1: keelson.v1.VersionsRequest
@@ -1551,44 +1630,46 @@ var file_internal_pb_keelsonpb_keelson_proto_goTypes = []any{
 	(*PurgeProgress)(nil),               // 12: keelson.v1.PurgeProgress
 	(*PurgeStatusResponse)(nil),         // 13: keelson.v1.PurgeStatusResponse
 	(*StatusExtension)(nil),             // 14: keelson.v1.StatusExtension
-	(*MemberExtension)(nil),             // 15: keelson.v1.MemberExtension
-	(*ReplicaStatus)(nil),               // 16: keelson.v1.ReplicaStatus
-	(*BackupStatus)(nil),                // 17: keelson.v1.BackupStatus
-	(*mvccpb.KeyValue)(nil),             // 18: mvccpb.KeyValue
-	(*etcdserverpb.ResponseHeader)(nil), // 19: etcdserverpb.ResponseHeader
+	(*CatchUpStatus)(nil),               // 15: keelson.v1.CatchUpStatus
+	(*MemberExtension)(nil),             // 16: keelson.v1.MemberExtension
+	(*ReplicaStatus)(nil),               // 17: keelson.v1.ReplicaStatus
+	(*BackupStatus)(nil),                // 18: keelson.v1.BackupStatus
+	(*mvccpb.KeyValue)(nil),             // 19: mvccpb.KeyValue
+	(*etcdserverpb.ResponseHeader)(nil), // 20: etcdserverpb.ResponseHeader
 }
 var file_internal_pb_keelsonpb_keelson_proto_depIdxs = []int32{
-	18, // 0: keelson.v1.Version.kv:type_name -> mvccpb.KeyValue
-	19, // 1: keelson.v1.VersionsResponse.header:type_name -> etcdserverpb.ResponseHeader
+	19, // 0: keelson.v1.Version.kv:type_name -> mvccpb.KeyValue
+	20, // 1: keelson.v1.VersionsResponse.header:type_name -> etcdserverpb.ResponseHeader
 	0,  // 2: keelson.v1.VersionsResponse.versions:type_name -> keelson.v1.Version
 	0,  // 3: keelson.v1.Change.before:type_name -> keelson.v1.Version
 	0,  // 4: keelson.v1.Change.after:type_name -> keelson.v1.Version
-	19, // 5: keelson.v1.ChangesResponse.header:type_name -> etcdserverpb.ResponseHeader
+	20, // 5: keelson.v1.ChangesResponse.header:type_name -> etcdserverpb.ResponseHeader
 	4,  // 6: keelson.v1.ChangesResponse.changes:type_name -> keelson.v1.Change
 	0,  // 7: keelson.v1.UndoneKey.current:type_name -> keelson.v1.Version
 	0,  // 8: keelson.v1.UndoneKey.restored:type_name -> keelson.v1.Version
-	19, // 9: keelson.v1.UndoResponse.header:type_name -> etcdserverpb.ResponseHeader
+	20, // 9: keelson.v1.UndoResponse.header:type_name -> etcdserverpb.ResponseHeader
 	7,  // 10: keelson.v1.UndoResponse.keys:type_name -> keelson.v1.UndoneKey
-	19, // 11: keelson.v1.PurgeResponse.header:type_name -> etcdserverpb.ResponseHeader
-	19, // 12: keelson.v1.PurgeStatusResponse.header:type_name -> etcdserverpb.ResponseHeader
+	20, // 11: keelson.v1.PurgeResponse.header:type_name -> etcdserverpb.ResponseHeader
+	20, // 12: keelson.v1.PurgeStatusResponse.header:type_name -> etcdserverpb.ResponseHeader
 	12, // 13: keelson.v1.PurgeStatusResponse.progress:type_name -> keelson.v1.PurgeProgress
-	17, // 14: keelson.v1.StatusExtension.backups:type_name -> keelson.v1.BackupStatus
-	16, // 15: keelson.v1.StatusExtension.read_replica:type_name -> keelson.v1.ReplicaStatus
-	1,  // 16: keelson.v1.History.Versions:input_type -> keelson.v1.VersionsRequest
-	3,  // 17: keelson.v1.History.Changes:input_type -> keelson.v1.ChangesRequest
-	6,  // 18: keelson.v1.History.Undo:input_type -> keelson.v1.UndoRequest
-	9,  // 19: keelson.v1.History.Purge:input_type -> keelson.v1.PurgeRequest
-	11, // 20: keelson.v1.History.PurgeStatus:input_type -> keelson.v1.PurgeStatusRequest
-	2,  // 21: keelson.v1.History.Versions:output_type -> keelson.v1.VersionsResponse
-	5,  // 22: keelson.v1.History.Changes:output_type -> keelson.v1.ChangesResponse
-	8,  // 23: keelson.v1.History.Undo:output_type -> keelson.v1.UndoResponse
-	10, // 24: keelson.v1.History.Purge:output_type -> keelson.v1.PurgeResponse
-	13, // 25: keelson.v1.History.PurgeStatus:output_type -> keelson.v1.PurgeStatusResponse
-	21, // [21:26] is the sub-list for method output_type
-	16, // [16:21] is the sub-list for method input_type
-	16, // [16:16] is the sub-list for extension type_name
-	16, // [16:16] is the sub-list for extension extendee
-	0,  // [0:16] is the sub-list for field type_name
+	18, // 14: keelson.v1.StatusExtension.backups:type_name -> keelson.v1.BackupStatus
+	17, // 15: keelson.v1.StatusExtension.read_replica:type_name -> keelson.v1.ReplicaStatus
+	15, // 16: keelson.v1.StatusExtension.catching_up:type_name -> keelson.v1.CatchUpStatus
+	1,  // 17: keelson.v1.History.Versions:input_type -> keelson.v1.VersionsRequest
+	3,  // 18: keelson.v1.History.Changes:input_type -> keelson.v1.ChangesRequest
+	6,  // 19: keelson.v1.History.Undo:input_type -> keelson.v1.UndoRequest
+	9,  // 20: keelson.v1.History.Purge:input_type -> keelson.v1.PurgeRequest
+	11, // 21: keelson.v1.History.PurgeStatus:input_type -> keelson.v1.PurgeStatusRequest
+	2,  // 22: keelson.v1.History.Versions:output_type -> keelson.v1.VersionsResponse
+	5,  // 23: keelson.v1.History.Changes:output_type -> keelson.v1.ChangesResponse
+	8,  // 24: keelson.v1.History.Undo:output_type -> keelson.v1.UndoResponse
+	10, // 25: keelson.v1.History.Purge:output_type -> keelson.v1.PurgeResponse
+	13, // 26: keelson.v1.History.PurgeStatus:output_type -> keelson.v1.PurgeStatusResponse
+	22, // [22:27] is the sub-list for method output_type
+	17, // [17:22] is the sub-list for method input_type
+	17, // [17:17] is the sub-list for extension type_name
+	17, // [17:17] is the sub-list for extension extendee
+	0,  // [0:17] is the sub-list for field type_name
 }
 
 func init() { file_internal_pb_keelsonpb_keelson_proto_init() }
@@ -1596,7 +1677,7 @@ func file_internal_pb_keelsonpb_keelson_proto_init() {
 	if File_internal_pb_keelsonpb_keelson_proto != nil {
 		return
 	}
-	file_internal_pb_keelsonpb_keelson_proto_msgTypes[17].OneofWrappers = []any{}
+	file_internal_pb_keelsonpb_keelson_proto_msgTypes[18].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		TypeRegistry: new(protoregistry.Types),
@@ -1605,7 +1686,7 @@ func file_internal_pb_keelsonpb_keelson_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_internal_pb_keelsonpb_keelson_proto_rawDesc), len(file_internal_pb_keelsonpb_keelson_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   18,
+			NumMessages:   19,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

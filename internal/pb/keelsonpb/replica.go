@@ -23,9 +23,5 @@ func AttachReplica(status *pb.StatusResponse, replica *ReplicaStatus) {
 
 // ReplicaOf returns the state of a read replica that a status carries; nil if it comes from another kind of member.
 func ReplicaOf(status *pb.StatusResponse) *ReplicaStatus {
-	var extension StatusExtension
-	if err := proto.Unmarshal(status.ProtoReflect().GetUnknown(), &extension); err != nil {
-		return nil
-	}
-	return extension.ReadReplica
+	return extensionOf(status).GetReadReplica()
 }

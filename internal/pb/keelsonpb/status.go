@@ -29,10 +29,21 @@ func extend(message, fields proto.Message) {
 }
 
 // BackupsOf returns the state of the continuous backup that a status carries; none if it comes from an etcd.
-func BackupsOf(status *pb.StatusResponse) []*BackupStatus {
-	var extension StatusExtension
-	if err := proto.Unmarshal(status.ProtoReflect().GetUnknown(), &extension); err != nil {
+func BackupsOf(status *pb.StatusResponse) []*BackupStatus { return extensionOf(status).GetBackups() }
+
+// AttachCatchUp adds to a status how far the member is from having caught up.
+func AttachCatchUp(status *pb.StatusResponse, s *CatchUpStatus) {
+	extend(status, &StatusExtension{CatchingUp: s})
+}
+
+// CatchUpOf returns how far the member of a status is from having caught up; nil if it has.
+func CatchUpOf(status *pb.StatusResponse) *CatchUpStatus { return extensionOf(status).GetCatchingUp() }
+
+// extensionOf returns the fields that Keelson has added to a status; nil if they cannot be read.
+func extensionOf(status *pb.StatusResponse) *StatusExtension {
+	extension := new(StatusExtension)
+	if err := proto.Unmarshal(status.ProtoReflect().GetUnknown(), extension); err != nil {
 		return nil
 	}
-	return extension.Backups
+	return extension
 }

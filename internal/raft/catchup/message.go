@@ -1,39 +1,24 @@
 package catchup
 
 import (
-	"encoding/json"
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
-	"google.golang.org/protobuf/encoding/protowire"
-	"google.golang.org/protobuf/proto"
+	"github.com/keelson-db/keelson/internal/pb/keelsonpb"
 )
 
-// statusField is the field of etcd's StatusResponse that carries a Status in JSON. Clients of etcd skip it. It is not among the
-// response's errors, because operators take a member with errors for broken.
-const statusField = 1100
-
-// Attach adds a Status to the status response of a member. nil adds nothing.
-func Attach(response proto.Message, s *Status) {
-	if text, err := json.Marshal(s); s != nil && err == nil {
-		r := response.ProtoReflect()
-		r.SetUnknown(protowire.AppendBytes(protowire.AppendTag(r.GetUnknown(), statusField, protowire.BytesType), text))
+// Attach adds a Status to the status response of a member; nil adds nothing. It is not among the response's errors, because
+// operators take a member with errors for broken.
+func Attach(response *pb.StatusResponse, s *Status) {
+	if s != nil {
+		keelsonpb.AttachCatchUp(response, &keelsonpb.CatchUpStatus{Phase: string(s.Phase), Left: s.Left, SecondsLeft: s.SecondsLeft})
 	}
 }
 
 // Of returns the Status that a response carries, or nil.
-func Of(response proto.Message) (s *Status) {
-	for rest := response.ProtoReflect().GetUnknown(); len(rest) > 0; {
-		number, kind, size := protowire.ConsumeField(rest)
-		if size < 0 {
-			return nil
-		}
-		if number == statusField && kind == protowire.BytesType {
-			text, _ := protowire.ConsumeBytes(rest[protowire.SizeTag(number):])
-			if json.Unmarshal(text, &s) != nil {
-				return nil
-			}
-			return s
-		}
-		rest = rest[size:]
+func Of(response *pb.StatusResponse) *Status {
+	s := keelsonpb.CatchUpOf(response)
+	if s == nil {
+		return nil
 	}
-	return nil
+	return &Status{Phase: Phase(s.GetPhase()), Left: s.GetLeft(), SecondsLeft: s.GetSecondsLeft()}
 }
