@@ -353,6 +353,10 @@ func (s *Server) waitForQuorum(announced <-chan struct{}) {
 		if s.cluster != nil {
 			etcds = s.cluster.mesh.EtcdMembers()
 		}
+		if len(etcds) == 0 && s.cluster.catchingUp() != nil {
+			s.log.Warn("this member is still catching up: linearizable requests wait until it has")
+			return
+		}
 		if len(etcds) == 0 {
 			s.log.Warn("there is no quorum yet: serving only requests that need none")
 			return
