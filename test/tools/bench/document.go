@@ -21,8 +21,8 @@ const headlinePairs = 2
 // headlineRows returns the IDs of the rows that -write measures.
 func headlineRows() []string {
 	return []string{
-		"kubesteady", "kubefull", "kubebytes", "bigload", "bigstart", "bighash", "bigsnapshot", "bigcompact", "bigbackup", "bigrestore",
-		"put1", "putstreams", "getstreams", "list",
+		"kubesteady", "kubefull", "kubebytes", "bigload", "bigstart", "bighash", "bigsnapshot", "bigjoin", "bigcompact",
+		"bigbackup", "bigrestore", "put1", "putstreams", "getstreams", "list",
 	}
 }
 

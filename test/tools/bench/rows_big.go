@@ -3,8 +3,10 @@ package main
 import (
 	"context"
 	"fmt"
+	"maps"
 	"os"
 	"os/exec"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -34,6 +36,9 @@ type bigStore struct {
 	pods int
 	// bytes is the size of the values that a step handles.
 	bytes float64
+	// alone are the background puts before a member joins, and more the figures of a step besides the usual ones.
+	alone measurement
+	more  figures
 }
 
 // bigStep is a row about the large store. Only do is measured.
@@ -53,6 +58,7 @@ func bigSteps() []bigStep {
 			_, err := b.snapshot()
 			return err
 		}},
+		{id: "bigjoin", title: "a member joins under 2,500 puts/s", prepare: (*bigStore).putAlone, do: (*bigStore).join},
 		{id: "bigcompact", title: "compaction of a fifth", prepare: (*bigStore).supersede, do: (*bigStore).compact},
 		{id: "bigbackup", title: "start and first backup", do: (*bigStore).backUp},
 		{id: "bigrestore", title: "restore from the backup, and start", prepare: (*bigStore).backUp, do: (*bigStore).restore},
@@ -65,7 +71,7 @@ func bigSteps() []bigStep {
 func bigGroup() group {
 	g := group{name: "big", sheet: sheetBig, measure: measureBig, maxPairs: 1}
 	for _, step := range bigSteps() {
-		g.rows = append(g.rows, row{id: step.id, title: step.title, metrics: bigMetrics})
+		g.rows = append(g.rows, row{id: step.id, title: step.title, metrics: append(slices.Clip(bigMetrics), transfers, putP99, putP99Alone)})
 	}
 	return g
 }
@@ -102,7 +108,7 @@ func podBytes() float64 { return float64(len(loadTemplates("pod")[2].body)) }
 
 // measure runs a step. Its costs are those of the server that runs at its end, with its background work.
 func (b *bigStore) measure(ctx context.Context, step bigStep) (figures, error) {
-	b.bytes = float64(b.pods) * podBytes()
+	b.bytes, b.more = float64(b.pods)*podBytes(), nil
 	if step.prepare != nil {
 		if err := step.prepare(b, ctx); err != nil {
 			return nil, err
@@ -135,14 +141,21 @@ func (b *bigStore) measure(ctx context.Context, step bigStep) (figures, error) {
 		return nil, err
 	}
 	f := figures{bigTime.name: took, streamRate.name: b.bytes / 1e6 / took}
+	maps.Copy(f, b.more)
 	if step.id != "bigrestore" { // its work is done by another process
 		f[bigCPU.name], f[bigWritten.name], f[peakResident.name] = used.serverCPU.Seconds(), float64(used.written)/1e6, peak
 	}
-	reply, err := b.rangeOnce(appendRange(nil, []byte(bigPrefix), []byte(bigEnd), 1, 0))
+	return f, b.checkPods(b.server)
+}
+
+// checkPods checks that a server has all pods.
+func (b *bigStore) checkPods(s *server) error {
+	reply := &pb.RangeResponse{}
+	err := s.ask(methodRange, &pb.RangeRequest{Key: []byte(bigPrefix), RangeEnd: []byte(bigEnd), Limit: 1, Serializable: true}, reply)
 	if err == nil && reply.GetCount() != int64(b.pods) {
 		err = fmt.Errorf("the store has %d of %d pods", reply.GetCount(), b.pods)
 	}
-	return f, err
+	return err
 }
 
 // put writes a version of the first count pods.
@@ -271,5 +284,10 @@ func (r report) bigTable() string {
 		}
 		lines = append(lines, line)
 	}
-	return align(lines)
+	text := align(lines)
+	if f, found := pairs[0].A["bigjoin"]; found {
+		text += fmt.Sprintf("\nTransfers for the join: %s. The p99 of the puts was %s during it, and %s before.\n",
+			number(f[transfers.name]), quantity(f[putP99.name], putP99.unit), quantity(f[putP99Alone.name], putP99.unit))
+	}
+	return text
 }
