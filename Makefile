@@ -13,7 +13,9 @@ RUN ?= .
 TEST = $(GO) test -vet=off
 # Runs go test in the modules that follow, and ends with the counts of passed, failed and skipped tests.
 REPORT = $(GO) run ./internal/testing/testreport
-EVERYDAY = -vet=off -timeout $(HUNG) -run '$(RUN)' ./...
+# The compiler, the linker and vet are faster with more memory. The tests themselves run with the default.
+ROOMY = GOGC=400
+EVERYDAY = -vet=off -exec 'env -u GOGC' -timeout $(HUNG) -run '$(RUN)' ./...
 # Random histories that `make compat` plays to both servers.
 HISTORIES ?= 100
 
@@ -33,21 +35,21 @@ run: ## start a node on etcd's default addresses, data in ./default.keelson
 	$(GO) run ./cmd/keelson
 
 test: check ## everything to run before a commit: check, unit, integration
-	$(REPORT) . test -- $(EVERYDAY)
+	$(ROOMY) $(REPORT) . test -- $(EVERYDAY)
 
 ##@ Parts of it
 check: ## vet and gofmt; the modules of the nightly tests have all that they require
 	@bad=$$(gofmt -l *.go cmd examples internal packaging $(filter-out test/bin/,$(wildcard test/*/))); if [ -n "$$bad" ]; then \
 		echo "not formatted, run gofmt -w on:"; echo "$$bad"; exit 1; fi
-	$(GO) vet ./...
-	cd test && $(GO) vet ./...
+	$(ROOMY) $(GO) vet ./...
+	cd test && $(ROOMY) $(GO) vet ./...
 	@for dir in packaging/release test/external/conformance test/external/helm; do (cd $$dir && $(GO) list -deps -test ./... >/dev/null) || exit 1; done
 
 unit: ## tests of the packages (RUN=pattern picks)
-	$(REPORT) . -- $(EVERYDAY)
+	$(ROOMY) $(REPORT) . -- $(EVERYDAY)
 
 integration: ## started binaries, stock clients, a real etcd beside (RUN=pattern picks)
-	$(REPORT) test -- $(EVERYDAY)
+	$(ROOMY) $(REPORT) test -- $(EVERYDAY)
 
 compat: ## play the scenarios to a real etcd, then to keelson, and random histories to both (RUN=Scenarios/NAME picks)
 	@cd test && export RUN='$(RUN)'; failed=0; \
@@ -70,7 +72,7 @@ short: ## tests of the packages, the long ones shortened
 ##@ Now and then
 race: ## tests of the packages under the race detector (needs gcc; SHORT=-short shortens the long ones, PACKAGES= picks)
 	@# repolint and testreport start no goroutines.
-	CGO_ENABLED=1 $(REPORT) . -- -vet=off -race $(SHORT) -timeout 20m $(or $(PACKAGES),$$($(GO) list ./... | grep -v -e /repolint -e /testreport))
+	CGO_ENABLED=1 $(ROOMY) $(REPORT) . -- -vet=off -exec 'env -u GOGC' -race $(SHORT) -timeout 20m $(or $(PACKAGES),$$($(GO) list ./... | grep -v -e /repolint -e /testreport))
 
 sim: ## simulate a cluster and print its trace (SEED=3), or many without (RUNS=100); NODES=, DURATION=2m, RESULTS=file, SCENARIO=file
 	@$(GO) run ./internal/testing/sim/cmd -seed=$(or $(SEED),0) -runs=$(or $(RUNS),0) -nodes=$(or $(NODES),0) \
@@ -144,7 +146,7 @@ fuzz: ## every fuzz target for FUZZTIME (5s)
 	done
 
 lint: ## golangci-lint on new code (installs it)
-	@.ci/lint
+	@$(ROOMY) .ci/lint
 
 proto: ## generate the code of the services in .proto files
 	cd test && $(GO) run ./tools/protogen
