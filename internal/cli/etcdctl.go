@@ -9,10 +9,7 @@ import (
 
 // unlistedCommands returns the commands of etcdctl that work without the word etcdctl and that the help does not list.
 func unlistedCommands() []string {
-	return []string{
-		"alarm", "auth", "check", "compact", "compaction", "defrag", "downgrade", "elect", "endpoint", "lease", "lock",
-		"make-mirror", "role", "snapshot", "txn", "user",
-	}
+	return []string{"alarm", "auth", "check", "compact", "compaction", "defrag", "downgrade", "endpoint", "make-mirror", "snapshot", "txn"}
 }
 
 // etcdctlSubcommand returns a command that runs etcdctl's command of the same name.

@@ -28,7 +28,7 @@ func TestEtcdctlGetsKeelsonsVariables(t *testing.T) {
 
 // TestUnlistedCommands checks that etcdctl's commands are found without the word etcdctl, whatever flags follow.
 func TestUnlistedCommands(t *testing.T) {
-	for _, line := range []string{"endpoint status --cluster", "lease list", "snapshot save --endpoints a:1 f"} {
+	for _, line := range []string{"endpoint status --cluster", "auth status", "snapshot save --endpoints a:1 f"} {
 		args := strings.Fields(line)
 		c, rest, err := newRoot().Find(args)
 		if err != nil || c.Name() != args[0] || len(rest) != len(args)-1 || !c.Hidden || !c.DisableFlagParsing {

@@ -31,7 +31,7 @@ const (
 	groupKeys    = "keys"
 	groupCluster = "cluster"
 	groupFiles   = "files"
-	groupEtcd    = "etcd"
+	groupOther   = "other"
 )
 
 // Commands returns all commands, from which a release generates man pages and shell completions.
@@ -39,11 +39,9 @@ func Commands() *cobra.Command { return newRoot() }
 
 func newRoot() *cobra.Command {
 	root := &cobra.Command{
-		Use:   cmdline.ProductName,
-		Short: "Keelson is a key-value store that speaks etcd's v3 API",
-		Long: "Keelson is a key-value store that speaks etcd's v3 API. Without a command it starts a server:\n" +
-			"\"keelson --data-dir DIR\" is the same as \"keelson server --data-dir DIR\".\n" +
-			"lease, lock, elect, user, role and etcdctl's other commands work too: see \"keelson lock --help\".",
+		Use:           cmdline.ProductName,
+		Short:         "Keelson is a key-value store that speaks etcd's v3 API",
+		Long:          "Keelson is a key-value store that speaks etcd's v3 API. Without a command it starts a server.",
 		SilenceErrors: true,
 		SilenceUsage:  true,
 
@@ -62,10 +60,18 @@ func newRoot() *cobra.Command {
 		{groupKeys, "Keys:", append([]*cobra.Command{
 			etcdctlSubcommand("put", "Write a key"), etcdctlSubcommand("get", "Print keys and values"),
 			etcdctlSubcommand("del", "Delete keys"), etcdctlSubcommand("watch", "Print changes of keys as they happen"),
+			etcdctlSubcommand("lease", "Grant, renew, list and revoke leases, with which keys expire"),
+			etcdctlSubcommand("lock", "Hold a named lock, or run a program while holding it"),
+			etcdctlSubcommand("elect", "Take part in a leader election, or observe it"),
 		}, slices.Concat(keycmd.Commands(), historycmd.Commands())...)},
-		{groupCluster, "Clusters:", clustercmd.Commands()},
+		{groupCluster, "Clusters:", append(clustercmd.Commands(),
+			etcdctlSubcommand("user", "Add, list and remove users, and grant them roles"),
+			etcdctlSubcommand("role", "Add, list and remove roles, and grant them access to keys"),
+		)},
 		{groupFiles, "Data directories and backups:", slices.Concat(datadircmd.Commands(), backupcmd.Commands(), migratecmd.Commands())},
-		{groupEtcd, "Programs of etcd; a link to this binary with such a name runs that program:", []*cobra.Command{etcdCommand(), etcdctlCommand(), etcdutlCommand()}},
+		{groupOther, "Others; a link to this binary named etcd, etcdctl or etcdutl runs that program:", []*cobra.Command{
+			etcdCommand(), etcdctlCommand(), etcdutlCommand(), versionCommand(),
+		}},
 	} {
 		root.AddGroup(&cobra.Group{ID: g.id, Title: g.title})
 		for _, c := range g.commands {
@@ -78,7 +84,7 @@ func newRoot() *cobra.Command {
 		c.Hidden = true
 		root.AddCommand(c)
 	}
-	root.AddCommand(versionCommand())
+	root.SetCompletionCommandGroupID(groupOther)
 	usage := root.UsageFunc()
 	root.SetUsageFunc(func(c *cobra.Command) error {
 		if c.HasParent() {
@@ -92,7 +98,7 @@ func newRoot() *cobra.Command {
 // listCommands is the usage of the program. It leaves out cobra's synopsis and flags, which say nothing here, to fit on a screen.
 func listCommands(root *cobra.Command) error {
 	text := ""
-	for _, g := range append(slices.Clone(root.Groups()), &cobra.Group{Title: "Additional Commands:"}) {
+	for _, g := range root.Groups() {
 		text += g.Title + "\n"
 		for _, c := range root.Commands() {
 			if c.GroupID == g.ID && !c.Hidden {
@@ -101,7 +107,7 @@ func listCommands(root *cobra.Command) error {
 		}
 		text += "\n"
 	}
-	_, err := fmt.Fprintf(root.OutOrStderr(), "%sUse \"%s [command] --help\" for more information about a command.\n", text, root.Name())
+	_, err := fmt.Fprintf(root.OutOrStderr(), "%sUse \"%s COMMAND --help\" for details. etcdctl's other commands work too, such as auth and txn.\n", text, root.Name())
 	return err
 }
 

@@ -48,7 +48,7 @@ func TestHelp(t *testing.T) {
 		if lines := strings.Count(out, "\n"); code != cmdline.ExitOK || errs != "" || lines > 56 {
 			t.Errorf("keelson %s: exit %d, %d lines\n%s", line, code, lines, errs)
 		}
-		for _, part := range []string{"Servers:\n", "  join ", "  server ", "  get ", "  recover ", "  completion "} {
+		for _, part := range []string{"Servers:\n", "  join ", "  server ", "  get ", "  recover ", "  completion ", "  lease ", "  lock ", "  elect ", "  user ", "  role "} {
 			if !strings.Contains(out, part) {
 				t.Errorf("keelson %s lacks %q:\n%s", line, part, out)
 			}
