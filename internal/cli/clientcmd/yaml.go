@@ -11,12 +11,9 @@ import (
 	"os/exec"
 	"slices"
 	"syscall"
-	"unicode/utf8"
 
 	"github.com/spf13/cobra"
-	"go.etcd.io/etcd/api/v3/mvccpb"
 
-	"github.com/keelson-db/keelson/internal/base/kubeobject"
 	"github.com/keelson-db/keelson/internal/cli/cmdline"
 )
 
@@ -45,7 +42,7 @@ func (v *invocation) runAsYAML(c *cobra.Command) error {
 	if err := child.Start(); err != nil {
 		return err
 	}
-	if err := convertLines(out, lines, path(c) == "get"); err != nil {
+	if err := convertLines(out, lines, path(c)); err != nil {
 		return errors.Join(err, child.Process.Kill())
 	}
 	err = child.Wait()
@@ -56,17 +53,19 @@ func (v *invocation) runAsYAML(c *cobra.Command) error {
 }
 
 // convertLines prints each line of JSON as YAML, and other lines as they are.
-func convertLines(out *cmdline.Printer, in io.Reader, ofGet bool) error {
+func convertLines(out *cmdline.Printer, in io.Reader, command string) error {
 	for r := bufio.NewReader(in); ; {
 		line, readErr := r.ReadBytes('\n')
 		var err error
 		switch {
 		case !json.Valid(line) || line[0] != '{' && line[0] != '[':
 			err = out.Text(string(line))
-		case ofGet:
+		case command == "lock" && !bytes.HasPrefix(line, []byte(`{"header":`)): // from the program that it runs
+			err = out.Text(string(line))
+		case command == "get":
 			err = printKeys(out, line)
 		default:
-			err = out.JSON(json.RawMessage(line))
+			err = out.JSON(readable("", line))
 		}
 		if err != nil || errors.Is(readErr, io.EOF) {
 			return err
@@ -75,54 +74,4 @@ func convertLines(out *cmdline.Printer, in io.Reader, ofGet bool) error {
 			return readErr
 		}
 	}
-}
-
-// readableKey is a key in the YAML of get. It has one of the fields for the key, and one of those for the value.
-type readableKey struct {
-	Key            string            `json:"key,omitempty"`
-	KeyBase64      []byte            `json:"key_base64,omitempty"`
-	CreateRevision int64             `json:"create_revision"`
-	ModRevision    int64             `json:"mod_revision"`
-	Version        int64             `json:"version"`
-	Lease          string            `json:"lease,omitempty"`
-	Value          string            `json:"value,omitempty"`
-	ValueBase64    []byte            `json:"value_base64,omitempty"`
-	Object         kubeobject.Object `json:"object,omitempty"`
-}
-
-// printKeys prints the JSON of get for people: text as text, and the objects of Kubernetes decoded.
-func printKeys(out *cmdline.Printer, response []byte) error {
-	var r struct {
-		Header struct{ Revision int64 }
-		Kvs    []*mvccpb.KeyValue
-		More   bool
-		Count  int64
-	}
-	if err := json.Unmarshal(response, &r); err != nil {
-		return fmt.Errorf("read the response: %w", err)
-	}
-	keys := make([]readableKey, len(r.Kvs))
-	for i, kv := range r.Kvs {
-		k := &keys[i]
-		k.CreateRevision, k.ModRevision, k.Version, k.Lease = kv.CreateRevision, kv.ModRevision, kv.Version, cmdline.Hex(uint64(kv.Lease))
-		k.Key, k.KeyBase64 = textOrBinary(kv.Key)
-		if object, err := kubeobject.Decode(kv.Value); err == nil {
-			k.Object = object
-		} else {
-			k.Value, k.ValueBase64 = textOrBinary(kv.Value)
-		}
-	}
-	return out.JSON(struct {
-		Revision int64         `json:"revision"`
-		Count    int64         `json:"count"`
-		More     bool          `json:"more,omitempty"`
-		Kvs      []readableKey `json:"kvs"`
-	}{r.Header.Revision, r.Count, r.More, keys})
-}
-
-func textOrBinary(data []byte) (text string, binary []byte) {
-	if utf8.Valid(data) && !bytes.Contains(data, []byte{0}) {
-		return string(data), nil
-	}
-	return "", data
 }
