@@ -77,17 +77,26 @@ func execute(outer *cobra.Command, args []string) error {
 	root.SetIn(outer.InOrStdin())
 	root.SetOut(outer.OutOrStdout())
 	root.SetErr(outer.ErrOrStderr())
-	root.SetFlagErrorFunc(outer.FlagErrorFunc())
+	root.SetFlagErrorFunc(func(c *cobra.Command, err error) error { return plainFailure(outer.FlagErrorFunc()(c, err)) })
 	root.SetArgs(args)
 	cobra.EnablePrefixMatching = true // "lease gr" is "lease grant"
 	defer func() { cobra.EnablePrefixMatching = false }()
 	return root.ExecuteContext(cmp.Or(outer.Context(), outer.Root().Context()))
 }
 
+// plainFailure gives an error the exit code 1, for the mistakes in a command line that etcdctl does not report with 128.
+func plainFailure(err error) error {
+	if err == nil {
+		return nil
+	}
+	return cmdline.WithExitCode(err, cmdline.ExitError)
+}
+
 // adopt makes one of upstream's commands, and those below it, behave like ours.
 func (v *invocation) adopt(c *cobra.Command) {
 	c.GroupID = ""
 	c.Long = strings.ReplaceAll(c.Long, "etcdctl ", c.Root().Name()+" ")
+	c.Example = strings.ReplaceAll(c.Example, "etcdctl ", c.Root().Name()+" ")
 	c.DisableFlagsInUseLine = strings.Contains(c.Use, "[options]")
 	acceptUnits(c)
 	for _, sub := range c.Commands() {
@@ -95,7 +104,10 @@ func (v *invocation) adopt(c *cobra.Command) {
 	}
 	upstream := c.Run
 	if c.Run = nil; upstream == nil {
-		c.Args, c.RunE = cmdline.RejectUnknownCommand, func(c *cobra.Command, _ []string) error { return c.Help() }
+		c.Args = func(c *cobra.Command, args []string) error {
+			return plainFailure(cmdline.RejectUnknownCommand(c, args))
+		}
+		c.RunE = func(c *cobra.Command, _ []string) error { return c.Help() }
 		return
 	}
 	switch path(c) {
@@ -166,7 +178,7 @@ func (v *invocation) handOver(c *cobra.Command) error {
 	if user := c.Flag("user").Value.String(); user != "" && !isSet(c, "auth-jwt-token") && !strings.Contains(user, ":") {
 		_, password, err := v.Secure.Credentials()
 		if err != nil {
-			return err
+			return plainFailure(err)
 		}
 		errs = append(errs, c.Flag("password").Value.Set(password))
 	}

@@ -119,11 +119,14 @@ func acceptUnits(c *cobra.Command) {
 
 // convertArguments does the same for a command's arguments.
 func convertArguments(c *cobra.Command, args []string) (err error) {
-	parse := map[string]func(string) (int64, error){"lease grant": seconds, "compaction": units.Revision}[path(c)]
-	if parse != nil && len(args) == 1 {
-		if args[0], err = convert(args[0], parse); err != nil {
+	switch {
+	case len(args) != 1:
+	case path(c) == "compaction":
+		args[0], err = convert(args[0], units.Revision)
+	case path(c) == "lease grant":
+		if args[0], err = convert(args[0], seconds); err != nil {
 			return cmdline.UsageErrorf("%w", err)
 		}
 	}
-	return nil
+	return err
 }

@@ -47,7 +47,10 @@ func ApplyEnvironment(c *cobra.Command, getenv func(string) string) error {
 		if value == "" {
 			continue
 		}
-		if err := f.Value.Set(value); err != nil {
+		switch err := f.Value.Set(value); {
+		case err != nil && strings.HasPrefix(source, "ETCDCTL_") && strings.HasSuffix(name, "-timeout"): // etcdctl runs with it
+			c.PrintErrf("%s is ignored: %v\n", source, err)
+		case err != nil:
 			return UsageErrorf("%s=%s: %w", source, value, err)
 		}
 	}

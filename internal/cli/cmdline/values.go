@@ -28,8 +28,11 @@ func (v parsedValue[T]) String() string {
 	return fmt.Sprint(*v.field)
 }
 
-func (v parsedValue[T]) Set(text string) (err error) {
-	*v.field, err = v.parse(text)
+func (v parsedValue[T]) Set(text string) error {
+	value, err := v.parse(text)
+	if err == nil {
+		*v.field = value
+	}
 	return err
 }
 

@@ -49,10 +49,13 @@ func TestCommandsBehaveAlike(t *testing.T) {
 	l.check(t, "ETCDCTL_WRITE_OUT=fields $K get k", 0, `"Key" : "k"`)
 	l.check(t, "$K endpoint status -w json", 0, `^\[{"Endpoint":"[^"]*","Status":[^\n]*}\]\n$`)
 	l.check(t, "$K get --help", 0, `keelson get .*--at .*--endpoints`)
-	l.check(t, "$K --help", 0, `lease.*lock.*elect.*user.*role`)
+	l.check(t, "$K --help", 0, `\n  elect .*\n  lease .*\n  lock .*\n  role .*\n  user `)
 	l.check(t, "$K __complete lease gr", 0, `^grant\t`)
-	l.check(t, "$K get k --prefx", 128, `did you mean --prefix`)
-	l.check(t, "$K lease nonsense", 128, `no command "keelson lease nonsense"`)
+	l.check(t, "$K get k --prefx", 1, `did you mean --prefix`)
+	l.check(t, "$K lease nonsense", 1, `no command "keelson lease nonsense"`)
+	l.check(t, "$K compact x", 1, `not a revision`)
+	l.check(t, "$K lease grant x", 128, `not a duration`)
+	l.check(t, "ETCDCTL_COMMAND_TIMEOUT=x $K get k", 0, `^k\nv\nETCDCTL_COMMAND_TIMEOUT is ignored`)
 	l.check(t, "$K lease gr 30s", 0, `TTL\(30s\)`)
 	l.check(t, "$K lease grant 1d -o yaml", 0, `\nTTL: 86400\n`)
 	l.check(t, "$K lock --ttl 1m job -- $K get k", 0, `^k\nv\n$`)
@@ -61,11 +64,11 @@ func TestCommandsBehaveAlike(t *testing.T) {
 	l.check(t, "$K undo 3,631 --yes", 1, `does not exist yet`)
 
 	l.check(t, "$K user add root:secret && $K user add ann:pw && $K user grant-role root root && $K auth enable", 0, `Enabled`)
-	for _, command := range []string{"get k", "history k"} {
+	for command, usageCode := range map[string]int{"get k": 1, "history k": 128} {
 		l.check(t, "echo secret | $K --user root "+command, 0, `v\n$`)
 		l.check(t, "$K "+command+" --user root --password secret", 0, `v\n$`)
 		l.check(t, "KEELSON_USER=root ETCDCTL_PASSWORD=secret $K "+command, 0, `v\n$`)
-		l.check(t, "$K "+command+" --user root", 128, `password of root is missing`)
+		l.check(t, "$K "+command+" --user root", usageCode, `password of root is missing`)
 		l.check(t, "$K "+command+" --user ann:pw", 1, `^Error: [^\n]*permission denied[^\n]*\n$`)
 	}
 	l.check(t, `printf 'secret\nvalue' | $K put in --user root && $K get in --user root:secret`, 0, `^OK\nin\nvalue\n$`)
