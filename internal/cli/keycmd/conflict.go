@@ -1,12 +1,10 @@
 package keycmd
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
-	"os"
-	"path/filepath"
+	"strings"
 
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
@@ -14,12 +12,15 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/keelson-db/keelson/internal/cli/cmdline"
-	"github.com/keelson-db/keelson/internal/cli/keyfile"
 	"github.com/keelson-db/keelson/internal/pb/keelsonpb"
 )
 
-// checkConflicts returns an error if an import would undo a write or a deletion after the revision of its file.
+// maxNamedConflicts is the number of keys that the error of a conflict names.
+const maxNamedConflicts = 20
+
+// checkConflicts returns an error if an import would undo writes or deletions after a revision.
 func checkConflicts(ctx context.Context, x *cmdline.Connection, changes []*change, s *snapshot, revision int64) (err error) {
+	var conflicts []string
 	for _, c := range changes {
 		key := string(c.writes[0].KeyBytes())
 		what, newer := "written", s.keys[key].GetModRevision() > revision
@@ -30,11 +31,17 @@ func checkConflicts(ctx context.Context, x *cmdline.Connection, changes []*chang
 			}
 		}
 		if newer {
-			return fmt.Errorf("nothing was changed: the key %q was %s after the file's revision %d, and \"keelson history\" shows by whom; "+
-				"export to a new file and repeat your edits there, or see \"keelson keys import --help\"", key, what, revision)
+			conflicts = append(conflicts, fmt.Sprintf("%q was %s", key, what))
 		}
 	}
-	return nil
+	if len(conflicts) == 0 {
+		return nil
+	}
+	if more := len(conflicts) - maxNamedConflicts; more > 0 {
+		conflicts = append(conflicts[:maxNamedConflicts], fmt.Sprintf("and %d more", more))
+	}
+	return fmt.Errorf("nothing was changed, because the file would undo changes after revision %d:\n  %s\n\"keelson history KEY\" shows by whom. "+
+		"Repeat your edits in a new export, or merge those changes into the file and set its revision to %d", revision, strings.Join(conflicts, "\n  "), s.revision)
 }
 
 // deletedAfter reports whether a key that does not exist is known to have been deleted after a revision.
@@ -53,62 +60,4 @@ func deletedAfter(ctx context.Context, x *cmdline.Connection, key string, revisi
 		return false, nil
 	}
 	return len(last.GetVersions()) > 0 && last.Versions[0].Kv.ModRevision > revision, rpctypes.Error(err)
-}
-
-// advance gives an imported file the revision since which its keys are those of the store. applied is 0 if nothing was written.
-func (im *importer) advance(ctx context.Context, x *cmdline.Connection, applied int64) error {
-	s, err := current(ctx, x, im.file)
-	if err != nil {
-		return err
-	}
-	revision := applied
-	for key, value := range im.file.Keys {
-		kv := s.keys[key]
-		if kv == nil || string(kv.Value) != value {
-			return fmt.Errorf("the key %q has changed meanwhile", key)
-		}
-		revision = max(revision, kv.ModRevision)
-	}
-	if revision <= im.file.Revision {
-		return nil
-	}
-	if info, err := os.Stat(im.path); im.path == "-" || err != nil || !info.Mode().IsRegular() {
-		return fmt.Errorf("it is no regular file; set its revision to %d", revision)
-	}
-	data, err := keyfile.WithRevision(im.data, revision)
-	if err == nil {
-		err = replaceFile(im.path, im.data, data)
-	}
-	if err != nil {
-		return fmt.Errorf("%w; set its revision to %d", err, revision)
-	}
-	return nil
-}
-
-// replaceFile changes the content of a file from old to data in one step.
-func replaceFile(path string, old, data []byte) error {
-	path, err := filepath.EvalSymlinks(path)
-	if err != nil {
-		return err
-	}
-	info, err := os.Stat(path)
-	if err != nil {
-		return err
-	}
-	if info.Mode().Perm()&0o200 == 0 {
-		return errors.New("it is read-only")
-	}
-	if now, err := os.ReadFile(path); err != nil || !bytes.Equal(now, old) {
-		return errors.Join(errors.New("it was edited meanwhile"), err)
-	}
-	next, err := os.CreateTemp(filepath.Dir(path), ".keelson-*")
-	if err != nil {
-		return err
-	}
-	defer func() { _ = os.Remove(next.Name()) }() // it is gone after the rename
-	_, err = next.Write(data)
-	if err := errors.Join(err, next.Chmod(info.Mode().Perm()), next.Sync(), next.Close()); err != nil {
-		return err
-	}
-	return os.Rename(next.Name(), path)
 }

@@ -23,7 +23,6 @@ type importer struct {
 	inParts                    *bool
 
 	path string
-	data []byte // of the file
 	file *keyfile.File
 }
 
@@ -33,8 +32,8 @@ func importCommand() *cobra.Command {
 		Use: "import FILE", Short: "Show how a file differs from the store, and apply it",
 		Long: "Show how a file differs from the store, ask, and apply it in one transaction. FILE is - for standard input. It comes\n" +
 			"from \"keelson keys export\", \"consul kv export\" or \"etcdctl get -w json\". Keys that exist keep their leases.\n\n" +
-			"The import stops if it would undo a change that is newer than the file's \"revision\". An import updates that line,\n" +
-			"so you can edit and import the file again. A file without that line always applies, which suits a pipeline.",
+			"The import stops if it would undo a change that is newer than the file's \"revision\", other than your own imports of\n" +
+			"this file. A file without that line always applies, which suits a pipeline. The file itself is only read.",
 		Example: "  keelson keys import app.yaml\n  keelson keys import app.yaml --prune --yes", Args: cmdline.ArgumentCount(1, 1),
 	}
 	c.Flags().BoolVar(&im.yes, "yes", false, "do not ask for confirmation")
@@ -55,13 +54,14 @@ func importCommand() *cobra.Command {
 }
 
 func (im *importer) load(stdin io.Reader) (err error) {
+	var data []byte
 	if im.path == "-" {
-		im.data, err = io.ReadAll(stdin)
+		data, err = io.ReadAll(stdin)
 	} else {
-		im.data, err = os.ReadFile(im.path)
+		data, err = os.ReadFile(im.path)
 	}
 	if err == nil {
-		im.file, err = keyfile.Parse(im.data)
+		im.file, err = keyfile.Parse(data)
 	}
 	return err
 }
@@ -78,8 +78,9 @@ func (im *importer) run(ctx context.Context, c *cobra.Command, x *cmdline.Connec
 		return err
 	}
 	guarded := im.file.Cluster == s.cluster && im.file.Revision > 0 && im.file.Revision <= s.revision
+	base := im.baseRevision(s)
 	if guarded && !im.force {
-		if err := checkConflicts(ctx, x, changes, s, im.file.Revision); err != nil {
+		if err := checkConflicts(ctx, x, changes, s, base); err != nil {
 			return err
 		}
 	}
@@ -97,8 +98,8 @@ func (im *importer) run(ctx context.Context, c *cobra.Command, x *cmdline.Connec
 		return err
 	}
 	if guarded && !im.preview {
-		if err := im.advance(ctx, x, revision); err != nil {
-			c.PrintErrf("The file keeps its revision, so a later import takes these changes for somebody else's: %v\n", err)
+		if err := im.noteImport(ctx, x, base, revision); err != nil {
+			c.PrintErrf("A later import of the file takes these changes for somebody else's: %v\n", err)
 		}
 	}
 	return report(x, len(changes), revision)

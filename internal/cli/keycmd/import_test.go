@@ -87,11 +87,23 @@ func TestFileWithoutRevisionAlwaysApplies(t *testing.T) {
 	s.holds("app/a=one")
 }
 
-func TestReadOnlyFileIsAppliedAndLeftAlone(t *testing.T) {
-	s := newStore(t, "app/a=one")
+func TestImportOnlyReadsTheFile(t *testing.T) {
+	s := newStore(t, "app/a=one", "app/b=x")
 	s.export("yaml")
 	s.replace("one", "two")
-	s.must(os.Chmod("f", 0o400))
-	s.run("keys import f --yes", 0, "read-only revision 3")
-	s.holds("app/a=two")
+	before, err := os.ReadFile("f")
+	s.must(err)
+	s.run("keys import f --yes", 0)
+	if after, err := os.ReadFile("f"); err != nil || string(after) != string(before) {
+		t.Fatalf("the file is now %s, %v", after, err)
+	}
+
+	// The import counts as the file's own change, but not as that of a copy. Later changes count for neither.
+	s.replace("two", "three")
+	s.must(os.Link("f", "copy"))
+	s.run("keys import copy --yes", cmdline.ExitError, `"app/a" written`)
+	s.run("keys import f --yes", 0)
+	s.put("app/a=theirs", "app/b=theirs")
+	s.run("keys import f --yes", cmdline.ExitError, `"app/a" written`, `"app/b" written`, "revision 5")
+	s.holds("app/a=theirs app/b=theirs")
 }

@@ -27,6 +27,8 @@ func newStore(t *testing.T, pairs ...string) *store {
 	s := &store{t: t}
 	s.addr, s.client = nodetest.Start(t)
 	t.Chdir(t.TempDir())
+	t.Setenv("HOME", t.TempDir())
+	t.Setenv("XDG_CACHE_HOME", "")
 	s.put(pairs...)
 	return s
 }

@@ -1,7 +1,7 @@
 // Package keycmd has the commands for daily work with keys: ls, tree, edit, cp, mv, and keys export and import. Every write
 // depends on the revisions that the command has read.
 //
-// Goroutines: none. Limits: pageKeys, maxHeldBytes, maxMeasuredBytes, partChanges and partBytes.
+// Goroutines: none. Limits: pageKeys, maxHeldBytes, maxMeasuredBytes, maxNamedConflicts, partChanges and partBytes.
 package keycmd
 
 import (

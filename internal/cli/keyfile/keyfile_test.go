@@ -1,13 +1,8 @@
 package keyfile
 
 import (
-	"bytes"
-	"fmt"
 	"maps"
 	"testing"
-
-	"golang.org/x/text/encoding"
-	"golang.org/x/text/encoding/unicode"
 )
 
 func TestValuesSurviveAndCutFilesCannotPrune(t *testing.T) {
@@ -48,19 +43,6 @@ func TestFilesOfPeopleAndOtherTools(t *testing.T) {
 	for _, file := range []string{"", "null", `[{"key":"a","val":"MDA3"}]`, `[{"key":"a","value":"plain text"}]`, "a: 1", "keys: {a: 1, a: 2}", "keys: {a: [1]}", "keys: {}\n---\nkeys: {}", "prefix: b\nkeys: {a: 1}\ncomplete: true"} {
 		if _, err := Parse([]byte(file)); err == nil {
 			t.Errorf("accepted: %s", file)
-		}
-	}
-}
-
-func TestWithRevisionChangesNothingElse(t *testing.T) {
-	const file = "# revision 7\r\nkeys:\r\n  revision: 7\r\nrevision:  %d # 7\r\n"
-	for name, e := range map[string]encoding.Encoding{
-		"UTF-8": unicode.UTF8BOM, "UTF-16LE": unicode.UTF16(unicode.LittleEndian, unicode.UseBOM), "UTF-16BE": unicode.UTF16(unicode.BigEndian, unicode.UseBOM),
-	} {
-		old, _ := e.NewEncoder().Bytes(fmt.Appendf(nil, file, 7))
-		want, _ := e.NewEncoder().Bytes(fmt.Appendf(nil, file, 120))
-		if got, err := WithRevision(old, 120); err != nil || !bytes.Equal(got, want) {
-			t.Errorf("%s: %q, %v", name, got, err)
 		}
 	}
 }
