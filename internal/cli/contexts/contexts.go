@@ -17,6 +17,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/keelson-db/keelson/internal/base/textfile"
+	"github.com/keelson-db/keelson/internal/cli/yamlerr"
 )
 
 // PathVariable is the environment variable that names another file than the default one.
@@ -63,7 +64,7 @@ func (f *File) parse(text []byte) error {
 	d := yaml.NewDecoder(bytes.NewReader(text))
 	d.KnownFields(true)
 	if err := d.Decode(f); err != nil && !errors.Is(err, io.EOF) {
-		return err
+		return yamlerr.Explain(text, err)
 	}
 	if more := new(any); !errors.Is(d.Decode(more), io.EOF) && *more != nil {
 		return errors.New("there is a second document after ---")

@@ -25,7 +25,7 @@ func Detect(root string) (distribution string, c Context, err error) {
 		if name == "kubeadm" {
 			one, err = detectKubeadm(root)
 		} else {
-			one, err = detectRancher(filepath.Join(root, "var/lib/rancher", name, "server"))
+			one, err = detectRancher(root, name)
 		}
 		switch {
 		case errors.Is(err, fs.ErrNotExist):
@@ -39,8 +39,9 @@ func Detect(root string) (distribution string, c Context, err error) {
 	}
 	switch len(found) {
 	case 0:
-		return "", c, fmt.Errorf("this is no control-plane node of kubeadm, k3s or RKE2 with an etcd: %s has neither %s nor "+
-			"var/lib/rancher/{k3s,rke2}/server/db/etcd. Give --endpoints and the certificates", root, apiServerManifest)
+		return "", c, fmt.Errorf("this is no control-plane node of kubeadm, k3s or RKE2 with an etcd: %s has neither %s, nor "+
+			"var/lib/rancher/{k3s,rke2}/server/db/etcd/member, nor an http or https datastore-endpoint in etc/rancher/{k3s,rke2}/config.yaml. "+
+			"Give --endpoints and the certificates", root, apiServerManifest)
 	case 1:
 		return found[0], c, nil
 	}
@@ -82,9 +83,61 @@ func detectKubeadm(root string) (c Context, err error) {
 	return c, nil
 }
 
-// detectRancher looks for the data, because a server with a SQL datastore has the certificates too.
-func detectRancher(server string) (Context, error) {
-	_, err := os.Stat(filepath.Join(server, "db", "etcd"))
+// rancherConfig holds the settings of k3s or RKE2 that say where the store is.
+type rancherConfig struct {
+	DataDir  string `yaml:"data-dir"`
+	Endpoint string `yaml:"datastore-endpoint"`
+	CAFile   string `yaml:"datastore-cafile"`
+	CertFile string `yaml:"datastore-certfile"`
+	KeyFile  string `yaml:"datastore-keyfile"`
+}
+
+// readRancherConfig reads config.yaml and then its drop-in files, of which the last wins.
+func readRancherConfig(root, name string) (rancherConfig, error) {
+	config := rancherConfig{DataDir: "/var/lib/rancher/" + name}
+	first := filepath.Join(root, "etc/rancher", name, "config.yaml")
+	paths := []string{first}
+	dropIns, err := os.ReadDir(first + ".d")
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return config, err
+	}
+	for _, file := range dropIns {
+		if extension := filepath.Ext(file.Name()); extension == ".yaml" || extension == ".yml" {
+			paths = append(paths, filepath.Join(first+".d", file.Name()))
+		}
+	}
+	for _, path := range paths {
+		data, err := os.ReadFile(path)
+		if err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return config, err
+		}
+		if err := yaml.Unmarshal(textfile.Decode(data), &config); err != nil {
+			return config, fmt.Errorf("read %s: %w", path, err)
+		}
+	}
+	return config, nil
+}
+
+// detectRancher finds an external store or the embedded etcd. It looks for that etcd's data, because a server with a SQL datastore
+// has the certificates too, and db/etcd/name.
+func detectRancher(root, name string) (Context, error) {
+	config, err := readRancherConfig(root, name)
+	if err != nil {
+		return Context{}, err
+	}
+	if strings.HasPrefix(config.Endpoint, "http") {
+		inRoot := func(path string) string {
+			if path == "" {
+				return ""
+			}
+			return filepath.Join(root, path)
+		}
+		return Context{
+			Endpoints: strings.Split(config.Endpoint, ","), CACert: inRoot(config.CAFile), Cert: inRoot(config.CertFile), Key: inRoot(config.KeyFile),
+		}, nil
+	}
+	server := filepath.Join(root, config.DataDir, "server")
+	_, err = os.Stat(filepath.Join(server, "db", "etcd", "member"))
 	dir := filepath.Join(server, "tls", "etcd")
 	return Context{
 		Endpoints: []string{"https://127.0.0.1:2379"},

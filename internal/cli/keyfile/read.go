@@ -15,6 +15,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/keelson-db/keelson/internal/base/textfile"
+	"github.com/keelson-db/keelson/internal/cli/yamlerr"
 )
 
 // Parse reads a file. A value is the text that is written, whatever type YAML would give it.
@@ -38,7 +39,7 @@ func Parse(data []byte) (*File, error) {
 	if err := d.Decode(&root); errors.Is(err, io.EOF) {
 		return nil, errors.New("the file is empty")
 	} else if err != nil {
-		return nil, fmt.Errorf("%w; keys belong between \"keys:\" and \"complete: true\", all indented alike with spaces", err)
+		return nil, fmt.Errorf("%w; keys belong between \"keys:\" and \"complete: true\", all indented alike with spaces", yamlerr.Explain(data, err))
 	}
 	if err := d.Decode(new(yaml.Node)); !errors.Is(err, io.EOF) {
 		return nil, errors.New("the file has more than one document: import each from a file of its own")
