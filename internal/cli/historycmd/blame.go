@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 	"unicode/utf8"
 
 	udiff "github.com/aymanbagabas/go-udiff"
@@ -33,8 +34,9 @@ type blamedKey struct {
 
 // blamedLine is a line of a value with the change that wrote it.
 type blamedLine struct {
-	text   string
-	change *keelsonpb.Version
+	text    string
+	change  *keelsonpb.Version
+	manager string // of a Kubernetes object, if it is known
 }
 
 func blameCommand() *cobra.Command {
@@ -109,17 +111,19 @@ func blameKeys(ctx context.Context, x *cmdline.Connection, prefix string, limit 
 // key was deleted or its value is not text.
 func blameLines(ctx context.Context, x *cmdline.Connection, key string) (last *keelsonpb.Version, _ []blamedLine, err error) {
 	var b *lineBlamer
+	var writers managers
 	for before := int64(0); ; {
 		out, err := versions(ctx, x, &keelsonpb.VersionsRequest{Key: []byte(key), Before: before, Limit: blamePage})
 		if err != nil {
 			return nil, nil, err
 		}
 		for _, v := range out.Versions {
+			writers.add(v)
 			v.Kv.Value = valuediff.Readable(v.Kv.Value)
 			if last == nil {
 				last, b = v, newLineBlamer(v)
 			} else if !b.add(v) {
-				return last, b.lines, nil
+				return last, writers.name(b.lines), nil
 			}
 			before = v.Kv.ModRevision
 		}
@@ -127,9 +131,36 @@ func blameLines(ctx context.Context, x *cmdline.Connection, key string) (last *k
 			return nil, nil, fmt.Errorf("the key %q does not exist, and no deletion of it is known", key)
 		}
 		if !out.More || len(out.Versions) == 0 {
-			return last, b.lines, nil
+			return last, writers.name(b.lines), nil
 		}
 	}
+}
+
+// managers finds the field manager that wrote each version of a Kubernetes object. It gets the versions one by one, the newest first.
+type managers struct {
+	byRevision map[int64]string
+	oldest     *keelsonpb.Version
+	value      []byte // of oldest, as it is stored
+}
+
+func (m *managers) add(v *keelsonpb.Version) {
+	if m.oldest == nil {
+		m.byRevision = map[int64]string{}
+	} else {
+		m.byRevision[m.oldest.Kv.ModRevision] = kubeobject.Manager(v.Kv.Value, m.value, time.UnixMilli(m.oldest.TimeMs))
+	}
+	if v.Kv.Version == 1 {
+		m.byRevision[v.Kv.ModRevision] = kubeobject.Manager(nil, v.Kv.Value, time.UnixMilli(v.TimeMs))
+	}
+	m.oldest, m.value = v, v.Kv.Value
+}
+
+// name gives each line the manager of its change.
+func (m *managers) name(lines []blamedLine) []blamedLine {
+	for i, line := range lines {
+		lines[i].manager = m.byRevision[line.change.Kv.ModRevision]
+	}
+	return lines
 }
 
 // lineBlamer finds the change that wrote each line of a value. It gets the versions one by one, the newest first.
@@ -148,7 +179,7 @@ func newLineBlamer(v *keelsonpb.Version) *lineBlamer {
 	at := 0
 	for line := range strings.Lines(string(v.Kv.Value)) {
 		b.open[len(b.lines)] = at
-		b.lines = append(b.lines, blamedLine{strings.TrimSuffix(line, "\n"), v})
+		b.lines = append(b.lines, blamedLine{text: strings.TrimSuffix(line, "\n"), change: v})
 		at += len(line)
 	}
 	return b

@@ -3,6 +3,7 @@ package historycmd
 import (
 	"context"
 	"fmt"
+	"os"
 	"slices"
 	"strings"
 	"testing"
@@ -158,5 +159,25 @@ func TestBlameCommand(t *testing.T) {
 	// A key may be deleted, with its history, before its last change is read.
 	if code, out, errs = clitest.Run(t, Commands, "blame --prefix gone --limit=2 "+endpoint); code != 0 || !strings.Contains(out, "no such keys") {
 		t.Errorf("exit code %d\n%s%s", code, out, errs)
+	}
+}
+
+func TestBlameNamesTheManagersOfARealPod(t *testing.T) {
+	const writtenMs = 1798245567_000 // the time in the pod's managedFields
+	f := new(fakeHistory)
+	for _, i := range []int64{1, 0} {
+		pod, err := os.ReadFile(fmt.Sprintf("../../../test/tools/bench/objects/pod-%d.pb", i))
+		if err != nil {
+			t.Fatal(err)
+		}
+		v := keyVersion(i+2, string(pod))
+		v.Kv.Version, v.TimeMs = i+1, writtenMs
+		f.k = append(f.k, v)
+	}
+	_, out, errs := clitest.Run(t, Commands, "blame k --endpoints="+f.start(t))
+	for _, want := range []string{"author2, 10.0.0.7 for kube-controller-manager", "author3, 10.0.0.7 for kubelet"} {
+		if !strings.Contains(out, want) {
+			t.Errorf("%q is not in\n%s%s", want, out, errs)
+		}
 	}
 }

@@ -15,12 +15,12 @@ func printBlamedKeys(p *cmdline.Printer, list []blamedKey) error {
 	if p.IsJSON() {
 		return printBlamedKeysJSON(p, list)
 	}
-	return printBlameTable(p, "KEY", len(list), func(i int) (*keelsonpb.Version, string) {
+	return printBlameTable(p, "KEY", len(list), func(i int) blamedLine {
 		text := cmdline.Printable(list[i].key)
 		if list[i].change.Deleted {
 			text += " (deleted)"
 		}
-		return list[i].change, text
+		return blamedLine{text: text, change: list[i].change}
 	})
 }
 
@@ -28,13 +28,13 @@ func printBlamedLines(p *cmdline.Printer, list []blamedLine) error {
 	if p.IsJSON() {
 		return printBlamedLinesJSON(p, list)
 	}
-	return printBlameTable(p, "LINE", len(list), func(i int) (*keelsonpb.Version, string) {
-		return list[i].change, withoutControls(list[i].text)
+	return printBlameTable(p, "LINE", len(list), func(i int) blamedLine {
+		return blamedLine{withoutControls(list[i].text), list[i].change, list[i].manager}
 	})
 }
 
-// printBlameTable prints a table of n changes. text returns a change and the text of its last column.
-func printBlameTable(p *cmdline.Printer, last string, n int, text func(int) (*keelsonpb.Version, string)) error {
+// printBlameTable prints a table of n changes. line returns a change and the text of its last column.
+func printBlameTable(p *cmdline.Printer, last string, n int, line func(int) blamedLine) error {
 	var b strings.Builder
 	if n == 0 {
 		b.WriteString("There are no such keys.\n")
@@ -43,8 +43,8 @@ func printBlameTable(p *cmdline.Printer, last string, n int, text func(int) (*ke
 	t := cmdline.Table(&b)
 	fmt.Fprintf(t, "REVISION\tTIME\tAUTHOR\t%s\n", last)
 	for i := range n {
-		change, text := text(i)
-		row(t, []string{fmt.Sprint(change.Kv.ModRevision), timeOf(change), authorOf(change)}, []string{text})
+		l := line(i)
+		row(t, []string{fmt.Sprint(l.change.Kv.ModRevision), timeOf(l.change), authorFor(l.change, l.manager)}, []string{l.text})
 	}
 	_ = t.Flush() // writing to memory does not fail
 	return p.Text(b.String())

@@ -39,10 +39,14 @@ func authorOf(v *keelsonpb.Version) string {
 
 // authorOfChange is authorOf with the field manager of a Kubernetes object, because the author of those is always the API server.
 func authorOfChange(before, after *keelsonpb.Version) string {
-	if manager := kubeobject.Manager(before.GetKv().GetValue(), after.Kv.Value, time.UnixMilli(after.TimeMs)); manager != "" {
-		return authorOf(after) + " for " + cmdline.Cell(manager)
+	return authorFor(after, kubeobject.Manager(before.GetKv().GetValue(), after.Kv.Value, time.UnixMilli(after.TimeMs)))
+}
+
+func authorFor(v *keelsonpb.Version, manager string) string {
+	if manager != "" {
+		return authorOf(v) + " for " + cmdline.Cell(manager)
 	}
-	return authorOf(after)
+	return authorOf(v)
 }
 
 func timeOf(v *keelsonpb.Version) string {
