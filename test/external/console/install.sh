@@ -19,6 +19,6 @@ fi >&2
 if ! cmp -s package-lock.json ../../bin/console/installed.json; then
 	mkdir -p ../../bin/console
 	cp package.json package-lock.json ../../bin/console/
-	npm ci --prefix ../../bin/console --ignore-scripts --no-audit --no-fund
+	(cd -P ../../bin/console && npm ci --ignore-scripts --no-audit --no-fund) # --prefix fails below a symbolic link
 	cp package-lock.json ../../bin/console/installed.json
 fi
