@@ -24,6 +24,7 @@
 //
 // ScanTables reads rows without snapshot isolation, faster than an iterator. Scratch provides temporary files
 // for data that does not fit into memory. Reclaim frees the space of deleted rows sooner than Pebble would.
+// Settle keeps compactions cheap where large records outweigh the others.
 //
 // # Goroutines
 //

@@ -36,6 +36,7 @@ type Engine struct {
 	statsStale atomic.Bool
 
 	slowReads atomic.Int64 // see SlowReads
+	waste     atomic.Int64 // bytes since the last Settle; see countWaste
 
 	failure failure
 	stall   stall

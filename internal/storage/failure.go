@@ -81,8 +81,11 @@ func (e *Engine) eventListener() *pebble.EventListener {
 				e.flushDone(int64(i.InputBytes))
 			}
 		},
-		CompactionEnd: func(pebble.CompactionInfo) { e.statsStale.Store(true) },
-		TableDeleted:  func(pebble.TableDeleteInfo) { e.statsStale.Store(true) },
+		CompactionEnd: func(i pebble.CompactionInfo) {
+			e.statsStale.Store(true)
+			e.countWaste(i)
+		},
+		TableDeleted: func(pebble.TableDeleteInfo) { e.statsStale.Store(true) },
 		WriteStallBegin: func(i pebble.WriteStallBeginInfo) {
 			e.log.Warn("storage makes writes wait", "reason", i.Reason)
 		},

@@ -213,6 +213,9 @@ func (r *Reclaimer) reclaim(ctx context.Context, versionsTolerated, historyToler
 			r.versionsRemoved = versions
 		}
 	}
+	if versionsTolerated > versionFiles { // it only saves work, so it needs room to spare
+		errs = append(errs, r.opts.Engine.Settle(ctx))
+	}
 	// Dropped history is spread among the current large records. While space is ample, it has to outweigh them to be worth a rewrite.
 	return errors.Join(append(errs, r.reclaimLarge(ctx, min(versionsTolerated, max(historyTolerated, kept.Bytes))))...)
 }
