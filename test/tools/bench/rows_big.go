@@ -11,6 +11,7 @@ import (
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"google.golang.org/protobuf/proto"
 )
 
 // bigPrefix is the prefix of the pods in the large store, and bigEnd the end of their range.
@@ -99,6 +100,7 @@ func measureBig(ctx context.Context, r *run, p product) (block, error) {
 		if found[step.id], err = b.measure(ctx, step); err != nil {
 			return nil, fmt.Errorf("%s: %w", step.id, err)
 		}
+		r.logf("big: %.4v", found[step.id]) // a large store takes an hour
 	}
 	return found, nil
 }
@@ -206,7 +208,11 @@ func (b *bigStore) compact(context.Context) error {
 	if err != nil {
 		return err
 	}
-	return b.ask(methodCompact, &pb.CompactionRequest{Revision: revision, Physical: true}, &pb.CompactionResponse{})
+	body, err := proto.Marshal(&pb.CompactionRequest{Revision: revision, Physical: true})
+	if err != nil {
+		return err
+	}
+	return b.patiently(methodCompact, body)
 }
 
 // restart kills the server and starts it on a directory.

@@ -25,7 +25,7 @@ const (
 )
 
 // joinTimeout is the timeout for a new member to catch up.
-const joinTimeout = 10 * time.Minute
+const joinTimeout = 30 * time.Minute
 
 // joinPoll is the pause between two status requests to a new member. It limits the precision of the time.
 const joinPoll = 10 * time.Millisecond
