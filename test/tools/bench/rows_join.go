@@ -67,7 +67,7 @@ func (r *run) joinSpace() keyspace {
 
 func joinPuts() fixedRateLoad {
 	puts := backgroundPuts()
-	puts.perSecond = joinPutRate
+	puts.perSecond, puts.conns = joinPutRate, kubeInFlight
 	return puts
 }
 
