@@ -57,5 +57,5 @@ func TestLoadNamesKeysAndTheirHistory(t *testing.T) {
 	}
 	p := openPage(t, n.URL())
 	p.press("Cluster")
-	p.await(`[...document.querySelectorAll("tr")].some((row) => /^app\/.*\t10(\.\d)? kB$/.test(row.innerText))`)
+	p.await(`[...document.querySelectorAll("tr")].some((row) => /^app\/.*\t(9\.[89]|10\.0) KiB$/.test(row.innerText))`)
 }

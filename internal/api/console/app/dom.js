@@ -82,12 +82,12 @@ export function timeElement(text) {
   return h("time", { datetime: text, title: time.toLocaleString() }, step ? ago.format(-Math.round(Math.max(0, age) / size), unit) : time.toLocaleDateString());
 }
 
-const units = ["B", "kB", "MB", "GB", "TB"];
+const units = ["B", "KiB", "MiB", "GiB", "TiB"];
 
-/** Formats a number of bytes, as in 1.5 MB. */
+/** Formats a number of bytes, as the commands do, as in 1.5 MiB. */
 export function bytes(n) {
   let unit = 0;
-  for (; n >= 999.5 && unit < units.length - 1; unit++) n /= 1000;
+  for (; n >= 999.5 && unit < units.length - 1; unit++) n /= 1024;
   return `${unit && n < 99.5 ? n.toFixed(1) : Math.round(n)} ${units[unit]}`;
 }
 

@@ -35,7 +35,7 @@ export async function liveView(signal) {
 
   const draw = () => {
     drawn = 0;
-    state.textContent = connection !== "live" ? connection : total ? `${count(total)} changes, ${count(Math.round(total * 1000 / Math.max(1000, Date.now() - started)))} per second` : "Waiting for changes …";
+    state.textContent = connection !== "live" ? connection : total ? `${count(total)} ${total === 1 ? "change" : "changes"}, ${count(Math.round(total * 1000 / Math.max(1000, Date.now() - started)))} per second` : "Waiting for changes …";
     if (!paused) {
       rows.replaceChildren(...recent.map(({ time, type, revision, entry }) => h("tr", {}, h("td", { class: "muted" }, time), h("td", {}, count(revision)),
         h("td", { class: type }, type), h("td", { class: "mono key" }, h("a", { href: `#/keys/${Name.fromEntry(entry).route}` }, Name.fromEntry(entry).text)),
