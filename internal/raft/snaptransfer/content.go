@@ -92,7 +92,7 @@ func (c *content) close() error {
 	return c.view.Close()
 }
 
-// adoptFiles opens the received files and makes them the state of this member. It reads every row, which checks the checksums
+// adoptFiles opens the received files and makes them the state of this member. It checks the checksums
 // that the source's engine has written: damage on the source's disk must not spread.
 func (t *transfer) adoptFiles() (p state.Position, err error) {
 	if err := t.files.Finish(); err != nil {
@@ -101,18 +101,19 @@ func (t *transfer) adoptFiles() (p state.Position, err error) {
 	if err := t.openEngine(); err != nil {
 		return p, err
 	}
+	if err := t.engine.CheckFiles(); err != nil {
+		return p, fmt.Errorf("%w: the files of the source are damaged: %w", errInvalidSnapshot, err)
+	}
 	it, err := t.engine.Iter(nil, nil)
 	if err != nil {
 		return p, err
 	}
 	ok := it.First()
-	for ; ok && storage.KnownTable(it.Key()); ok = it.Next() {
-		if it.Value(); it.Error() != nil {
-			break
-		}
+	for ok && storage.KnownTable(it.Key()) {
+		ok = it.SeekGE([]byte{it.Key()[0] + 1})
 	}
-	if err := errors.Join(it.Close(), t.engine.Err()); err != nil {
-		return p, fmt.Errorf("%w: the files of the source are damaged: %w", errInvalidSnapshot, err)
+	if err := it.Close(); err != nil {
+		return p, err
 	}
 	if ok {
 		return p, state.ErrInvalidTransfer

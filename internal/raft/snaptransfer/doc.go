@@ -24,7 +24,7 @@
 // X-Keelson-Copy-Version says what the frames hold. In version 1 it is the rows of the state. In version 2 it is the
 // files of a checkpoint of the source's engine (storage.Pieces), which are compressed already and cost the source no
 // work on each row. Each side encrypts its files with its own keys; in between they are protected like all traffic of peers. The
-// receiver reads every row of them, and then replaces the rows that belong to one member (state.Adopt). A source announces a
+// receiver checks every block of them, and then replaces the rows that belong to one member (state.Adopt). A source announces a
 // checkpoint with the status 102. It sends rows instead if it does not know the parameter or has another format, if its
 // disk is short of space, or if most of its files' content is deleted.
 //
