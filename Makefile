@@ -3,7 +3,8 @@ GO ?= go
 # The product is one static binary. The race detector is the only thing that needs cgo.
 export CGO_ENABLED = 0
 # The same flags everywhere, so that no package is compiled twice: -trimpath makes builds reproducible, and a release needs it.
-export GOFLAGS ?= -trimpath
+# The compiler's profile, cmd/keelson/default.pgo, would compile every package again, so only `make build` uses it.
+export GOFLAGS ?= -trimpath -pgo=off
 
 FUZZTIME ?= 5s
 # How long the tests of one package may take before they count as hung. On a busy machine they take five times as long as usual.
@@ -29,7 +30,7 @@ help: ## print this menu
 		/^[a-z0-9-]+:.*## / { printf "  make %-12s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 
 build: ## build ./keelson, one static binary
-	$(GO) build -o keelson ./cmd/keelson
+	$(GO) build -pgo=auto -o keelson ./cmd/keelson
 
 run: ## start a node on etcd's default addresses, data in ./default.keelson
 	$(GO) run ./cmd/keelson
@@ -135,7 +136,7 @@ bench: ## measure keelson beside a real etcd (ARGS=-quick for a first look)
 pgo: ## renew the compiler's profile from Kubernetes' load and from small reads and writes
 	set -e; dir=$$(mktemp -d); cd test; \
 	$(GO) run ./tools/bench -b keelson -rows kubesteady,kubefull,putstreams,getstreams -blocks 1 -profile $$dir; \
-	$(GO) tool pprof -proto $$dir/*.pprof > $$dir/merged; mv $$dir/merged ../packaging/release/server.pgo; rm -r $$dir
+	$(GO) tool pprof -proto $$dir/*.pprof > $$dir/merged; mv $$dir/merged ../cmd/keelson/default.pgo; rm -r $$dir
 
 fuzz: ## every fuzz target for FUZZTIME (5s)
 	@set -e; for dir in $$(grep -rl --include='*_test.go' '^func Fuzz' internal | xargs -n1 dirname | sort -u); do \

@@ -48,7 +48,7 @@ func (r *release) binary(t target) string {
 
 // profile is a processor profile of a server under the loads of the benchmark. The compiler optimizes what it shows to
 // be called often (docs/internals/decisions/dependencies.md).
-const profile = "packaging/release/server.pgo"
+const profile = "cmd/keelson/default.pgo"
 
 // compile builds the binary for t.
 func (r *release) compile(t target) error {

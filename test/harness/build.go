@@ -158,7 +158,7 @@ func buildPinned(dir, out, pkg string) error {
 func goBuild(dir, out, pkg string, flags ...string) error {
 	ctx, cancel := context.WithTimeout(context.Background(), buildTimeout)
 	defer cancel()
-	cmd := exec.CommandContext(ctx, "go", append(append([]string{"build", "-ldflags=-w", "-o", out}, flags...), pkg)...)
+	cmd := exec.CommandContext(ctx, "go", append(append([]string{"build", "-ldflags=-w", "-pgo=off", "-o", out}, flags...), pkg)...)
 	cmd.Dir = dir
 	cmd.Env = append(os.Environ(), "CGO_ENABLED=0", "GOGC=400") // the compiler is faster with more memory
 	if text, err := cmd.CombinedOutput(); err != nil {

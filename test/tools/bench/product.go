@@ -28,7 +28,7 @@ const (
 const kineName = "kine"
 
 // releaseProfile lets the compiler optimize Keelson as in a release. The first build takes minutes (docs/internals/decisions/dependencies.md).
-const releaseProfile = "-pgo=packaging/release/server.pgo"
+const releaseProfile = "-pgo=auto"
 
 // buildProduct builds keelson, etcd or kine with the toolchain that runs the benchmark. Any other name is the path of a
 // binary with etcd's flags. Keelson is compiled like a release, unless the run is a quick one.
@@ -38,7 +38,7 @@ func buildProduct(ctx context.Context, name, slot, dir string, quick bool) (prod
 	case "keelson":
 		flags := []string{releaseProfile}
 		if quick {
-			flags = nil
+			flags = []string{"-pgo=off"}
 		}
 		if err := goBuild(ctx, "..", p.binary, "./cmd/keelson", flags...); err != nil {
 			return product{}, err
