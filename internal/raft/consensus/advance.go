@@ -28,6 +28,7 @@ func (c *Core) Advance(now time.Time) (*Effects, error) {
 	}
 	c.releaseReads()
 	c.refuseIfCutOff()
+	c.feedReplicas()
 	if (c.view.leads() && c.applied.Term == c.view.Term) != c.leaderReady {
 		c.leaderReady, c.leaderReadyIndex = !c.leaderReady, c.applied.Index
 		c.updateProgress()

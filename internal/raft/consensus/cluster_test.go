@@ -35,6 +35,7 @@ type cluster struct {
 	lastID  uint64
 	starts  uint64 // of members on an empty disk
 	trace   strings.Builder
+	replica uint64 // the member that is a read replica; 0 for none
 }
 
 // member is one core with its log and state. All of its work ends at once unless a test holds it.
@@ -54,6 +55,7 @@ type member struct {
 	results     map[uint64]replication.Result
 	errors      map[uint64]error
 	reads       int             // answered without an error
+	readErr     error           // of the last read that was answered
 	needed      *NeededSnapshot // from the effects
 	stopped     error           // why it has stopped; nil while it runs
 }
@@ -82,7 +84,7 @@ func (c *cluster) start(id uint64, ids []uint64) {
 	c.t.Helper()
 	first := state.InitialState{LogID: id, Local: membership.ID(id), Cluster: 5, Origin: state.Position{Index: 1, Term: 1}}
 	for _, other := range ids {
-		first.Members = append(first.Members, membership.Member{ID: membership.ID(other)})
+		first.Members = append(first.Members, membership.Member{ID: membership.ID(other), Learner: other == c.replica, Replica: other == c.replica})
 	}
 	c.starts++
 	m := &member{incarnation: c.starts, log: raft.NewMemoryStorage(), disk: storage.NewMemoryDisk(), results: map[uint64]replication.Result{}, errors: map[uint64]error{}}
@@ -91,6 +93,9 @@ func (c *cluster) start(id uint64, ids []uint64) {
 		c.t.Fatal(err)
 	}
 	conf := &raftpb.ConfState{Voters: ids}
+	if last := len(ids) - 1; ids[last] == c.replica {
+		conf.Voters, conf.Learners = ids[:last], ids[last:]
+	}
 	err := m.log.ApplySnapshot(&raftpb.Snapshot{Metadata: &raftpb.SnapshotMetadata{Index: new(uint64(1)), Term: new(uint64(1)), ConfState: conf}})
 	if err != nil {
 		c.t.Fatal(err)
@@ -181,7 +186,7 @@ func (c *cluster) stepMember(id uint64, m *member) bool {
 		m.errors[a.Proposal.ID] = a.Err
 	}
 	for _, read := range effects.Reads {
-		if read.Err == nil {
+		if m.readErr = read.Err; read.Err == nil {
 			m.reads++
 		}
 	}

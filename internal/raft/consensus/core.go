@@ -99,6 +99,7 @@ type Core struct {
 	leaderReadyIndex uint64    // applied index when leaderReady last changed
 	stepDown         stepDownMonitor
 	peers            map[uint64]*peerInfo
+	holding          []*feed // of read replicas for which appends are held
 	lag              lag
 	stopAt           time.Time // when this member stops because it was removed; zero while it is a member
 }

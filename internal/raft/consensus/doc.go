@@ -44,6 +44,11 @@
 // Raft never carries a snapshot. A member that would get one is notified (Effects.NeededSnapshot) and fetches the state
 // itself, by a snapshot transfer. CompactableIndex returns how much of the log other members still need.
 //
+// # Read replicas
+//
+// To raft a read replica is a learner. The leader sends it fewer and larger messages (feed.go), and one that is cut off
+// refuses what needs a leader (readreplica.go).
+//
 // # Determinism
 //
 // The package has no clock, goroutine, channel or lock, and Config.Seed decides all random choices. The same events have the

@@ -30,6 +30,7 @@ type peerInfo struct {
 	durableIndex uint64 // index of the last committed entry that it has acknowledged as durable
 	priority     int
 	leaseReads   bool
+	feed         feed // if it is a read replica
 }
 
 // peer returns what this member knows about another one.

@@ -31,6 +31,7 @@ func (c *Core) Receive(now time.Time, from uint64, messages []*raftpb.Message) {
 func (c *Core) handle(m *raftpb.Message) bool {
 	switch m.GetType() {
 	case raftpb.MsgProp:
+		c.hurryFeed(m)
 		c.queueForwarded(m)
 		return false
 	case raftpb.MsgSnap:
@@ -49,6 +50,7 @@ func (c *Core) handle(m *raftpb.Message) bool {
 		}
 		c.recordLeaderMessage(m)
 	case raftpb.MsgReadIndex:
+		c.hurryFeed(m)
 		return !c.answerReadIndex(m) && c.mayAnswerReadIndex()
 	case raftpb.MsgVote, raftpb.MsgPreVote:
 		return !c.voteBlocked(m)
