@@ -128,6 +128,9 @@ func (c *client) respond(call *call, check func() string) {
 		if c.call != call {
 			return
 		}
+		if call.process.member.replica {
+			s.count.OnReplicas++
+		}
 		text := check()
 		if s.tracing() {
 			s.trace("%s: %s on %s: %s", c.name, call.what, c.member.name, text)
@@ -249,7 +252,12 @@ func (c *client) checkWrite(call *call, r *replication.Result) string {
 
 // failed handles a write without a result.
 func (c *client) failed(call *call, err error) string {
-	for _, never := range []error{replication.ErrNotProposed, replication.ErrStopping, replication.ErrTooManyRequests, replication.ErrNotLeader} {
+	if errors.Is(err, replication.ErrCutOff) {
+		c.sim.count.CutOff++
+	}
+	for _, never := range []error{
+		replication.ErrNotProposed, replication.ErrStopping, replication.ErrTooManyRequests, replication.ErrNotLeader, replication.ErrCutOff,
+	} {
 		if errors.Is(err, never) {
 			c.refused(call)
 			return err.Error()

@@ -80,10 +80,16 @@ func (s *Sim) begin(verb string, all []*member) (end func(), ok bool) {
 func (s *Sim) operate(verb string, all []*member) bool {
 	switch verb {
 	case "join":
-		if s.pending > 0 || len(s.running()) >= maxMembers {
+		if s.pending > 0 || len(s.running())-s.replicas() >= maxMembers {
 			return false
 		}
-		s.join()
+		s.join(false)
+		return true
+	case "replica":
+		if s.replicas() >= maxReplicas {
+			return false
+		}
+		s.join(true)
 		return true
 	case "remove":
 		if s.dataLost() {
@@ -179,7 +185,7 @@ func (s *Sim) mayLoseData(m *member) bool {
 		return false
 	}
 	voters := len(m.process.machine.ConfState().GetVoters())
-	return voters >= 3 && len(s.running()) >= voters
+	return m.replica || voters >= 3 && len(s.running())-s.replicas() >= voters
 }
 
 // dataLost reports whether a member has lost its data and is not replaced yet.

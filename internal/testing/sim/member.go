@@ -35,6 +35,7 @@ type member struct {
 	drift   int64    // of its clock, in parts per million
 	level   uint32   // newest feature level that its release supports
 	holds   int      // faults that keep it stopped
+	replica bool     // it is a read replica
 	gone    bool     // it has left the cluster for good
 	lost    bool     // its data is lost or damaged, and it has neither published itself since nor been removed
 	why     error    // why the last process ended by itself

@@ -27,9 +27,10 @@ func (s *Sim) contact() *process {
 	return usable[s.rand.IntN(len(usable))]
 }
 
-// join adds a new machine to the cluster, as a learner that becomes a voter when it has caught up.
-func (s *Sim) join() {
+// join adds a new machine to the cluster, as a learner that becomes a voter when it has caught up, or as a read replica.
+func (s *Sim) join(replica bool) {
 	m := s.addMember()
+	m.replica = replica
 	s.pending++
 	s.trace("%s is to join", m.name)
 	s.addLearner(m)
@@ -47,6 +48,9 @@ func (s *Sim) addLearner(m *member) {
 		s.pending--
 	case p.knows(m):
 		s.copyToNewMember(m)
+	case m.replica:
+		p.change(command.MemberChange{Kind: command.AddReplica, Member: m.id, PeerURLs: m.peerURLs()}, ignoreResult)
+		retry()
 	case p.learners() > 0:
 		retry() // etcd allows one learner at a time
 	default:
@@ -57,7 +61,7 @@ func (s *Sim) addLearner(m *member) {
 
 func (p *process) learners() (n int) {
 	for _, m := range p.machine.Members().List() {
-		if m.Learner {
+		if m.Learner && !m.Replica {
 			n++
 		}
 	}
@@ -138,7 +142,7 @@ func (s *Sim) removeLost(m *member) {
 	if p != nil && p.machine.Members().Removed(membership.ID(m.id)) {
 		m.lost = false
 		s.pending--
-		s.join()
+		s.join(m.replica)
 		return
 	}
 	if p != nil {
@@ -150,7 +154,7 @@ func (s *Sim) removeLost(m *member) {
 // askForPromotion lets a learner ask the leader to make it a voter.
 func (p *process) askForPromotion() {
 	local, ok := p.machine.Members().Get(membership.ID(p.member.id))
-	if !ok || !local.Learner || p.links[p.view.Leader] == nil {
+	if !ok || !local.Learner || local.Replica || p.links[p.view.Leader] == nil {
 		return
 	}
 	leader := p.sim.byID[p.view.Leader].process

@@ -150,6 +150,7 @@ func (p *process) updateView(e *consensus.Effects) {
 			p.sim.count.Elections++
 			p.sim.history.Leads(p.member.name, e.View.Term)
 		}
+		p.checkReplica(e.View)
 		p.view = e.View
 	}
 	if e.NeededSnapshot != nil {

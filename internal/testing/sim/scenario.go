@@ -50,6 +50,7 @@ var verbs = []struct {
 	{"remove", 2, false, 1},      // two members are removed at the same time, by two operators
 	{"upgrade", 0, false, 12},    // all members get the present release, one after the other
 	{"transfer", 0, false, 3},    // the leader hands on its leadership
+	{"replica", 0, false, 0},     // a read replica is added; see addReplicas
 }
 
 // maxMembers is the number of members up to which new ones join.
@@ -64,7 +65,7 @@ func Generate(seed uint64, nodes int, duration time.Duration) Scenario {
 	s := Scenario{Seed: seed, Nodes: nodes, Duration: duration}
 	var bag []int
 	for i, v := range verbs {
-		if r.IntN(3) > 0 { // each seed switches some faults off
+		if v.weight > 0 && r.IntN(3) > 0 { // each seed switches some faults off
 			bag = append(bag, slices.Repeat([]int{i}, v.weight)...)
 		}
 	}
@@ -87,6 +88,9 @@ func Generate(seed uint64, nodes int, duration time.Duration) Scenario {
 			f.Members = append(f.Members, name)
 		}
 		s.Faults = append(s.Faults, f)
+	}
+	if seed/replicaSeeds%2 == 1 {
+		s.addReplicas(r)
 	}
 	return s
 }

@@ -49,7 +49,7 @@ func newSetting(r *rand.Rand, c Scenario) setting {
 	s.segmentBytes = int64(16<<10) << r.IntN(4)
 	s.keepEntries = []uint64{2, 20, 500}[r.IntN(3)]
 	s.flush = []float64{0.02, 0.2, 1}[r.IntN(3)]
-	s.oldRelease = r.IntN(3) == 0
+	s.oldRelease = r.IntN(3) == 0 && !c.hasReplicas()
 	s.clients, s.pause, s.keys = 2+r.IntN(4), duration(300, 1000, 3000)*time.Millisecond, 2+r.IntN(8)
 	s.quotas = c.Seed%7 == 3
 	return s

@@ -39,6 +39,26 @@ func TestSeeds(t *testing.T) {
 	}
 }
 
+// TestReplicaSeeds simulates a minute of clusters with read replicas.
+func TestReplicaSeeds(t *testing.T) {
+	seeds := 60
+	if testing.Short() {
+		seeds = 10
+	}
+	set, answered, cutOff := metrics.New(), 0, 0
+	for i := range seeds {
+		seed := uint64(replicaSeeds + i)
+		r := Run(Config{Scenario: Generate(seed, 0, time.Minute), Metrics: set})
+		if len(r.Violations) > 0 {
+			t.Errorf("seed %d: %s\n`make sim SEED=%d DURATION=1m` prints the trace", seed, r.Violations[0], seed)
+		}
+		answered, cutOff = answered+r.Count.OnReplicas, cutOff+r.Count.CutOff
+	}
+	if answered < 20*seeds || cutOff < seeds/2 {
+		t.Errorf("in %d simulations, replicas answer %d calls and refuse %d writes as cut off", seeds, answered, cutOff)
+	}
+}
+
 // TestSameSeedSameTrace runs the same scenarios with one and with several processors.
 func TestSameSeedSameTrace(t *testing.T) {
 	trace := func(seed uint64, processors int) string {
@@ -47,7 +67,7 @@ func TestSameSeedSameTrace(t *testing.T) {
 		Run(Config{Scenario: Generate(seed, 0, 30*time.Second), Trace: &b})
 		return b.String()
 	}
-	for seed := range uint64(10) {
+	for _, seed := range []uint64{0, 1, 2, 3, 4, 5, 6, 7, 8, 9, replicaSeeds, replicaSeeds + 1} {
 		first, second := strings.Split(trace(seed, 1), "\n"), strings.Split(trace(seed, 4), "\n")
 		for i := range min(len(first), len(second)) {
 			if first[i] != second[i] {
