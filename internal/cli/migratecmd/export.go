@@ -104,6 +104,9 @@ func printExported(p *cmdline.Printer, e *exportResult) error {
 	for _, q := range e.DroppedQuotas {
 		fmt.Fprintf(&b, "The quota of %v is dropped, because etcd has no quotas.\n", q.Subject)
 	}
+	for _, m := range e.DroppedReplicas {
+		fmt.Fprintf(&b, "The read replica %s is removed, because etcd has no replicas.\n", m.Label())
+	}
 	b.WriteString("Start each member's etcd on its directory, with the member's usual flags:\n")
 	for _, m := range e.Members {
 		fmt.Fprintf(&b, "  etcd --name %s --data-dir %s ...\n", m.Label(), m.Dir)
@@ -128,7 +131,11 @@ func printExportedJSON(p *cmdline.Printer, e *exportResult) error {
 		Source   string      `json:"source"`
 		Members  []directory `json:"members"`
 		Dropped  []string    `json:"dropped_quotas,omitempty"`
-	}{cmdline.Hex(e.Source.Cluster), int64(e.Revision), e.Applied.Index, e.release, e.Source.Source, nil, nil}
+		Replicas []string    `json:"dropped_replicas,omitempty"`
+	}{cmdline.Hex(e.Source.Cluster), int64(e.Revision), e.Applied.Index, e.release, e.Source.Source, nil, nil, nil}
+	for _, m := range e.DroppedReplicas {
+		out.Replicas = append(out.Replicas, m.Label())
+	}
 	for _, q := range e.DroppedQuotas {
 		out.Dropped = append(out.Dropped, q.String())
 	}

@@ -4,12 +4,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/keelson-db/keelson/internal/raft/quorumloss"
 	"github.com/keelson-db/keelson/internal/raft/replica"
 	"github.com/keelson-db/keelson/internal/state"
+	"github.com/keelson-db/keelson/internal/state/command"
 	"github.com/keelson-db/keelson/internal/state/membership"
 	"github.com/keelson-db/keelson/internal/state/mvcc"
 	"github.com/keelson-db/keelson/internal/state/quota"
@@ -40,6 +42,8 @@ type Result struct {
 	Marks    []string // the files that mark the source directories as exported
 	// DroppedQuotas are the quotas of the cluster, which etcd does not have.
 	DroppedQuotas []quota.Quota
+	// DroppedReplicas are its read replicas, which the export has as removed members.
+	DroppedReplicas []membership.Member
 }
 
 // ExportedMember is a member and the data directory for its etcd.
@@ -134,6 +138,26 @@ func (r *Result) build(ctx context.Context, o Options, s *stagingDir, from quoru
 	if err := replica.Replay(l, m); err != nil {
 		return err
 	}
-	r.DroppedQuotas = m.Quotas().List()
+	r.DroppedQuotas, r.Applied = m.Quotas().List(), m.Applied()
+	if err := r.dropReplicas(m); err != nil {
+		return fmt.Errorf("leave out the read replicas: %w", err)
+	}
 	return r.write(ctx, o, s, m, l.HardState().GetTerm())
+}
+
+// dropReplicas removes the read replicas from the copy, in one more entry. etcd would take them for learners, and does not start with
+// more of those than --max-learners.
+func (r *Result) dropReplicas(m *state.Machine) error {
+	r.DroppedReplicas = slices.DeleteFunc(m.Members().List(), func(x membership.Member) bool { return !x.Replica })
+	if len(r.DroppedReplicas) == 0 {
+		return nil
+	}
+	m.Begin()
+	for _, x := range r.DroppedReplicas {
+		result, err := m.ApplyMemberChange(command.MemberChange{Kind: command.RemoveMember, Member: uint64(x.ID)})
+		if err = errors.Join(err, result.Err); err != nil {
+			return err
+		}
+	}
+	return m.Commit(state.Position{Index: r.Applied.Index + 1, Term: r.Applied.Term})
 }

@@ -32,7 +32,7 @@ func (r *Result) write(ctx context.Context, o Options, s *stagingDir, m *state.M
 		return err
 	}
 	defer func() { err = errors.Join(err, file.Close()) }()
-	r.Applied, r.Revision = m.Applied(), file.Rev()
+	r.Revision = file.Rev()
 	members := m.Members().List()
 	if err := storage.CheckDiskSpace(o.FS, s.dir, int64(len(members))*(file.Size()+otherFilesBytes), 0); err != nil {
 		return fmt.Errorf("write %d data directories of %d bytes each: %w", len(members), file.Size(), err)
