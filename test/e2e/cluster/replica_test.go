@@ -1,9 +1,11 @@
 package cluster
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -12,6 +14,7 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.etcd.io/etcd/client/v3/concurrency"
+	"golang.org/x/sync/errgroup"
 
 	"github.com/keelson-db/keelson/internal/pb/keelsonpb"
 	"github.com/keelson-db/keelson/test/harness"
@@ -180,8 +183,7 @@ func TestCutOffReplica(t *testing.T) {
 
 // TestReplicaNeedsUpgradedCluster lets a replica join a member of the last release, and an upgraded one next to it.
 func TestReplicaNeedsUpgradedCluster(t *testing.T) {
-	t.Parallel()
-	needsReplicas(t)
+	onlyLong(t)
 	before, after := harness.LastRelease(t), harness.Programs(t).Server
 	c := harness.StartCluster(t, harness.ClusterConfig{Size: 2, Args: harness.FastElectionFlags(), Configure: func(place int, o *harness.Options) {
 		if place < 2 {
@@ -202,4 +204,79 @@ func TestReplicaNeedsUpgradedCluster(t *testing.T) {
 	replica := c.JoinReplica(t)
 	c.Start(t, replica)
 	wantReplicas(t, c.Client(t, replica), replica.Name)
+}
+
+// TestSlowReplicaDelaysNoWrite restarts a replica behind a link that carries less than the clients write, as TestSlowMemberCatchesUp
+// does with a voter. The leader must neither slow down nor keep the log without limit.
+func TestSlowReplicaDelaysNoWrite(t *testing.T) {
+	onlyLong(t)
+	c := harness.StartCluster(t, harness.ClusterConfig{Size: 2, Proxied: true, Args: []string{"--quota-backend-bytes", fmt.Sprint(8 << 30)}})
+	leader, slow := c.Leader(t), c.JoinReplica(t)
+	client := c.Client(t, leader)
+	c.Start(t, slow)
+	slow.Stop(t)
+	ctx, stop := context.WithCancel(t.Context())
+	defer stop()
+	var writer errgroup.Group
+	writer.Go(func() error {
+		for value := randomText(500 << 10); ctx.Err() == nil; {
+			written, err := client.Put(t.Context(), "key", value)
+			if err == nil && written.Header.Revision%50 == 0 {
+				_, err = client.Compact(t.Context(), written.Header.Revision)
+			}
+			if err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+	throttle(c, slow, 2<<20)
+	c.Launch(t, slow)
+	harness.Eventually(t, joinTimeout, "the replica has lost the log", func() error {
+		if !slow.Log.Contains("fallen behind the leader's raft log") {
+			return errors.New("it still follows")
+		}
+		return nil
+	})
+	stop()
+	if err := writer.Wait(); err != nil || leader.Log.Contains("delaying writes") {
+		t.Errorf("a write has failed, or was delayed: %v", err)
+	}
+	// 512 MiB are some 1,050 writes. Those that were under way or not flushed come on top; a voter would get at least twice as many.
+	if rev := leader.WaitStatus(t).Header.Revision; rev < 1000 || rev > 2000 {
+		t.Errorf("the replica lost the log at revision %d", rev)
+	}
+	c.Proxy.Heal()
+	c.WaitApplied(t, joinTimeout)
+	c.WaitHealthy(t)
+	c.CheckSameData(t, c.Members...)
+	if c.Leader(t) == leader && leader.Metric(t, snapshotsSentMetric) > 0 {
+		t.Error("the replica has fetched the state from the leader")
+	}
+}
+
+// TestExportLeavesOutReplicas starts an etcd on the export of a cluster with more replicas than etcd allows learners.
+func TestExportLeavesOutReplicas(t *testing.T) {
+	onlyLong(t)
+	c := harness.StartCluster(t, harness.ClusterConfig{Size: 1})
+	voter := c.Members[0]
+	for range 2 {
+		c.Start(t, c.JoinReplica(t))
+	}
+	if _, err := c.Client(t, c.Members[2]).Put(harness.Ctx(t), "k", "v"); err != nil {
+		t.Fatal(err)
+	}
+	for _, m := range c.Members {
+		m.Stop(t)
+	}
+	to := filepath.Join(t.TempDir(), "etcd")
+	if out := mustRun(t, voter, "export", "--data-dir", voter.Dir, "--to", to); !strings.Contains(out, "The read replica m3 is removed") {
+		t.Errorf("the export says\n%s", out)
+	}
+	voter.Dir = to
+	voter.SetBinary(harness.Programs(t).Etcd)
+	c.Start(t, voter)
+	if got, err := c.Client(t, voter).Get(harness.Ctx(t), "k"); err != nil || got.Count != 1 || len(c.MemberList(t, voter)) != 1 {
+		t.Errorf("etcd answers %v, %v", got, err)
+	}
 }

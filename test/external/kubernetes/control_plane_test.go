@@ -55,9 +55,12 @@ func startCluster(t *testing.T, binary string) *harness.Cluster {
 	}})
 }
 
-// startAPIServer starts only the API server on a store.
-func startAPIServer(t *testing.T, store *harness.Cluster) *controlPlane {
+// startAPIServer starts only the API server on a store: on the given client addresses, or else on all.
+func startAPIServer(t *testing.T, store *harness.Cluster, endpoints ...string) *controlPlane {
 	t.Helper()
+	if len(endpoints) == 0 {
+		endpoints = store.Endpoints()
+	}
 	dir, addr := t.TempDir(), harness.FreeAddr(t)
 	k := &controlPlane{
 		t: t, url: "https://" + addr, config: filepath.Join(dir, "kubeconfig"), running: map[string]*harness.Proc{},
@@ -74,7 +77,7 @@ clusters: [{name: test, cluster: {server: %q, certificate-authority: %q}}],
 users: [{name: admin, user: {token: %s}}],
 contexts: [{name: test, context: {cluster: test, user: admin}}]}`, k.url, store.PKI.CA, token))
 
-	k.start("kube-apiserver", addr, "--etcd-servers", "https://"+strings.Join(store.Endpoints(), ",https://"),
+	k.start("kube-apiserver", addr, "--etcd-servers", "https://"+strings.Join(endpoints, ",https://"),
 		"--etcd-cafile", store.PKI.CA, "--etcd-certfile", store.PKI.Cert, "--etcd-keyfile", store.PKI.Key,
 		"--tls-cert-file", store.PKI.Cert, "--tls-private-key-file", store.PKI.Key, "--token-auth-file", tokens,
 		"--authorization-mode", "RBAC", "--service-cluster-ip-range", "10.96.0.0/16",
@@ -86,9 +89,9 @@ contexts: [{name: test, context: {cluster: test, user: admin}}]}`, k.url, store.
 }
 
 // startControlPlane starts the control plane on a store and waits until its controllers work.
-func startControlPlane(t *testing.T, store *harness.Cluster) *controlPlane {
+func startControlPlane(t *testing.T, store *harness.Cluster, endpoints ...string) *controlPlane {
 	t.Helper()
-	k := startAPIServer(t, store)
+	k := startAPIServer(t, store, endpoints...)
 	// They exit when they cannot renew their lease in time, and a store may be away for longer on a busy machine.
 	patient := []string{"--kubeconfig", k.config, "--leader-elect-lease-duration", "6m", "--leader-elect-renew-deadline", "5m"}
 	k.start("kube-controller-manager", harness.FreeAddr(t), append(patient,

@@ -158,6 +158,24 @@ func TestLeaderIsKilled(t *testing.T) {
 	l.finish()
 }
 
+// TestOnReadReplica runs the control plane on nothing but a read replica, and kills the leader while clients create objects.
+func TestOnReadReplica(t *testing.T) {
+	if harness.Target() == harness.Etcd {
+		t.Skip("etcd has no read replicas")
+	}
+	store := startCluster(t, "")
+	replica := store.JoinReplica(t)
+	store.Start(t, replica)
+	k := startControlPlane(t, store, replica.ClientAddr)
+	k.kubectl("create", "deployment", "web", "--image=web", "--replicas=2")
+	l := k.startLoad()
+	l.await(300)
+	store.Leader(t).Kill9(t)
+	l.await(300)
+	k.expect("2", "get", "deployment", "web", "-o", "jsonpath={.status.replicas}")
+	l.finish()
+}
+
 // TestStoreIsReplaced replaces three etcds by Keelson and back, while clients create objects and Kubernetes runs on.
 func TestStoreIsReplaced(t *testing.T) {
 	if harness.Target() == harness.Etcd {
