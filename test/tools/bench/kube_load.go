@@ -71,17 +71,9 @@ func newKubeLoad(ctx context.Context, c *cluster, podKind string, pods int) (*ku
 		events: &resource{prefix: "/registry/events/default/", templates: loadTemplates("event")},
 		sent:   map[keyVersion]sentValue{},
 	}
-	config := clientv3.Config{Context: ctx, TLS: c.members[0].config.tls.config(), Logger: zap.NewNop()}
-	for _, s := range c.members {
-		config.Endpoints = append(config.Endpoints, s.config.tls.scheme()+s.address)
-	}
-	for range apiServers {
-		client, err := kubernetes.New(config)
-		if err != nil {
-			return nil, fmt.Errorf("connect: %w", err)
-		}
-		context.AfterFunc(ctx, func() { _ = client.Close() })
-		k.clients = append(k.clients, client)
+	var err error
+	if k.clients, err = connectAPIServers(ctx, c); err != nil {
+		return nil, err
 	}
 	lease, err := k.clients[0].Grant(ctx, eventTTL)
 	if err != nil {
@@ -92,6 +84,23 @@ func newKubeLoad(ctx context.Context, c *cluster, podKind string, pods int) (*ku
 		return nil, err
 	}
 	return k, k.writeMany(ctx, k.pods, pods)
+}
+
+// connectAPIServers returns the clients of the API servers, each connected to all members until ctx ends.
+func connectAPIServers(ctx context.Context, c *cluster) (clients []*kubernetes.Client, err error) {
+	config := clientv3.Config{Context: ctx, TLS: c.members[0].config.tls.config(), Logger: zap.NewNop()}
+	for _, s := range c.members {
+		config.Endpoints = append(config.Endpoints, s.config.tls.scheme()+s.address)
+	}
+	for range apiServers {
+		client, err := kubernetes.New(config)
+		if err != nil {
+			return nil, fmt.Errorf("connect: %w", err)
+		}
+		context.AfterFunc(ctx, func() { _ = client.Close() })
+		clients = append(clients, client)
+	}
+	return clients, nil
 }
 
 func newObjects(count int) chan *object {

@@ -27,8 +27,8 @@ type kubeWatch struct {
 }
 
 // startWatches lets each API server list and then watch each resource. Faults are reported to fail.
-func (k *kubeLoad) startWatches(ctx context.Context, fail context.CancelCauseFunc) error {
-	for _, client := range k.clients {
+func (k *kubeLoad) startWatches(ctx context.Context, fail context.CancelCauseFunc, clients []*kubernetes.Client) error {
+	for _, client := range clients {
 		for _, r := range []*resource{k.leases, k.pods, k.events} {
 			w := &kubeWatch{resource: r}
 			if err := w.list(ctx, client); err != nil {

@@ -82,6 +82,12 @@ func buildProduct(ctx context.Context, name, slot, dir string, quick bool) (prod
 	return p, nil
 }
 
+// hasFlag reports whether the help of the product's server names a flag.
+func (p product) hasFlag(ctx context.Context, flag string) bool {
+	help, _ := exec.CommandContext(ctx, p.binary, "--name=bench", "--help").CombinedOutput() // exit codes after the help differ
+	return strings.Contains(string(help), flag)
+}
+
 func goBuild(ctx context.Context, module, output, pkg string, flags ...string) error {
 	args := append([]string{"build", "-o", output}, flags...)
 	cmd := exec.CommandContext(ctx, "go", append(args, pkg)...)

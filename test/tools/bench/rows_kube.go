@@ -6,6 +6,7 @@ import (
 	"errors"
 	"flag"
 	"fmt"
+	"os"
 	"strings"
 	"time"
 )
@@ -54,16 +55,7 @@ func kubeGroup(name, podKind, size string) group {
 			{id: name + "bytes", title: "update of a pod of " + size, metrics: []metric{peerBytes, logBytes}},
 		},
 		measure: func(ctx context.Context, r *run, p product) (block, error) {
-			id, err := newIdentity(r.dir)
-			if err != nil {
-				return nil, err
-			}
-			c, cleanup, err := r.freshCluster(ctx, p, name, func(configs []memberConfig) {
-				for i := range configs {
-					configs[i].tls, configs[i].flags = id, id.flags()
-					configs[i].initialCluster = strings.ReplaceAll(configs[i].initialCluster, "http://", id.scheme())
-				}
-			})
+			c, cleanup, err := r.freshSecureCluster(ctx, p, name)
 			if err != nil {
 				return nil, err
 			}
@@ -74,6 +66,24 @@ func kubeGroup(name, podKind, size string) group {
 			return found, cmp.Or(context.Cause(ctx), err)
 		},
 	}
+}
+
+// freshSecureCluster is freshCluster with mutual TLS.
+func (r *run) freshSecureCluster(ctx context.Context, p product, group string) (c *cluster, cleanup func(), err error) {
+	dir, err := os.MkdirTemp(r.dir, "tls-")
+	if err != nil {
+		return nil, nil, fmt.Errorf("make a directory for the certificate: %w", err)
+	}
+	id, err := newIdentity(dir)
+	if err != nil {
+		return nil, nil, err
+	}
+	return r.freshCluster(ctx, p, group, func(configs []memberConfig) {
+		for i := range configs {
+			configs[i].tls, configs[i].flags = id, id.flags()
+			configs[i].initialCluster = strings.ReplaceAll(configs[i].initialCluster, "http://", id.scheme())
+		}
+	})
 }
 
 func (r *run) measureKube(ctx context.Context, fail context.CancelCauseFunc, c *cluster, name, podKind string) (block, error) {
@@ -87,7 +97,7 @@ func (r *run) measureKube(ctx context.Context, fail context.CancelCauseFunc, c *
 			return nil, err
 		}
 	}
-	if err := k.startWatches(ctx, fail); err != nil {
+	if err := k.startWatches(ctx, fail, k.clients); err != nil {
 		return nil, err
 	}
 	if err := settle(c.members...); err != nil {
@@ -191,6 +201,10 @@ func (c *cluster) sumMetrics(ctx context.Context, names []string) ([]float64, er
 func kubeNotes(line func(format string, args ...any)) {
 	line("Writes are guarded transactions: 50 %% node leases, 30 %% pods, 20 %% new events. %d API servers watch each "+
 		"resource with previous values, and every event is checked. History is compacted every %v.", apiServers, compactPeriod)
+	line("In the rows about read replicas nothing is compacted, and the voters have no watchers. For the watchers, the leader has a "+
+		"processor to itself; they are those of the API servers, and %s of single node leases. The far replica has the lowest priority "+
+		"and its data in memory.",
+		number(replicaWatchers))
 	line("Peer traffic includes the writes that followers forward to the leader.")
 	line("Latencies count from the scheduled time of a write. Peak memory is that since the start, with the creation of all objects.")
 }

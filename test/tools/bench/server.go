@@ -34,7 +34,7 @@ type memberConfig struct {
 	name           string
 	dir            string
 	client, peer   string       // host:port
-	initialCluster string       // value of --initial-cluster
+	initialCluster string       // value of --initial-cluster; empty for a member that joins
 	flags          []string     // additional flags
 	syncDelay      *syncDelayer // delays its syncs, unless nil
 	tls            *identity    // nil means plain text
@@ -101,9 +101,10 @@ func (p product) arguments(at memberConfig) []string {
 	if at.datastore != "" {
 		return append(all, "--datastore", at.datastore)
 	}
-	return append(all,
-		"--listen-peer-urls", at.tls.scheme()+at.peer, "--initial-advertise-peer-urls", at.tls.scheme()+at.peer,
-		"--initial-cluster", at.initialCluster)
+	if at.initialCluster != "" {
+		all = append(all, "--initial-cluster", at.initialCluster)
+	}
+	return append(all, "--listen-peer-urls", at.tls.scheme()+at.peer, "--initial-advertise-peer-urls", at.tls.scheme()+at.peer)
 }
 
 // startReady starts a product as a cluster of one member on free loopback ports. It returns the time from the start of

@@ -1,6 +1,9 @@
 package main
 
-import "slices"
+import (
+	"math"
+	"slices"
+)
 
 // figures holds the measurements of one row in one block, by metric name.
 type figures map[string]float64
@@ -46,6 +49,9 @@ func summarize(pairs []pair, row string, m metric) (summary, bool) {
 		if a > 0 {
 			ratios = append(ratios, b/a)
 		}
+	}
+	if len(as) > 0 && len(bs) == 0 && m.ownFigure {
+		bs = []float64{math.NaN()} // the other product lacks the feature
 	}
 	if len(as) == 0 || len(bs) == 0 {
 		return summary{}, false

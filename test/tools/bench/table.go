@@ -81,6 +81,9 @@ func (r report) rowLines(pairs []pair, row row) [][]string {
 // comparison returns the cells that compare a product with the first one: its figure, the ratio and the range.
 func (s summary) comparison(m metric) []string {
 	cells := []string{quantity(s.B, m.unit), "", ""}
+	if math.IsNaN(s.B) {
+		cells[0] = ""
+	}
 	if m.ownFigure {
 		if s.LowA < s.HighA {
 			cells[2] = number(s.LowA) + "–" + number(s.HighA) + " " + m.unit
