@@ -20,6 +20,8 @@ type Machine interface {
 	Begin()
 	// SetTime sets the time of the commands that follow, in milliseconds since 1970; 0 if it is not known.
 	SetTime(at int64)
+	// SetAnswered says whether the responses of the commands that follow are wanted.
+	SetAnswered(answered bool)
 	Apply(op command.Op) (state.Result, error)
 	ApplyMemberChange(c command.MemberChange) (state.Result, error)
 	NextConfState() *raftpb.ConfState
@@ -112,6 +114,7 @@ func (r *applyRun) applyCommand(c command.Encoded) error {
 	if c.BaseKind() == command.DeltaUpdate {
 		r.expanded += command.MaxExpansion * len(c.Body)
 	}
+	r.machine.SetAnswered(own)
 	result, err := r.machine.Apply(op)
 	if own && err == nil {
 		r.addResult(result)

@@ -17,6 +17,7 @@ type commitRecorder struct {
 }
 
 func (*commitRecorder) Begin()                                 {}
+func (*commitRecorder) SetAnswered(bool)                       {}
 func (*commitRecorder) SetTime(int64)                          {}
 func (*commitRecorder) Apply(command.Op) (state.Result, error) { return state.Result{}, nil }
 func (m *commitRecorder) Commit(p state.Position) error {

@@ -24,7 +24,7 @@ type reader interface {
 func (m *Machine) put(tx *mvcc.Tx, r *pb.PutRequest) (*pb.PutResponse, error) {
 	response := new(pb.PutResponse)
 	value, leaseID := r.Value, r.Lease
-	if r.PrevKv || r.IgnoreValue || r.IgnoreLease {
+	if r.PrevKv && !m.unanswered || r.IgnoreValue || r.IgnoreLease {
 		if old, ok := tx.Get(r.Key); ok {
 			kv, err := keyValue(tx, old)
 			if err != nil {
@@ -77,7 +77,7 @@ func (m *Machine) moveLease(key []byte, old *mvcc.Item, leaseID int64) {
 
 func (m *Machine) deleteRange(tx *mvcc.Tx, r *pb.DeleteRangeRequest) (*pb.DeleteRangeResponse, error) {
 	response := new(pb.DeleteRangeResponse)
-	if r.PrevKv {
+	if r.PrevKv && !m.unanswered {
 		var err error
 		tx.Items(r.Key, r.RangeEnd, func(it *mvcc.Item) bool {
 			var kv *mvccpb.KeyValue
@@ -129,12 +129,10 @@ func Query(r *pb.RangeRequest) mvcc.RangeQuery {
 // rangeResponse converts the result of a range to etcd's type and releases its memory.
 func rangeResponse(result *mvcc.RangeResult) (*pb.RangeResponse, error) {
 	response := new(pb.RangeResponse)
-	var frames []byte
-	for _, f := range result.Frames {
-		frames = append(frames, f...)
-	}
-	if err := proto.Unmarshal(frames, response); err != nil {
-		return nil, fmt.Errorf("read the records of a range: %w", err)
+	for _, frame := range result.Frames {
+		if err := (proto.UnmarshalOptions{Merge: true}).Unmarshal(frame, response); err != nil {
+			return nil, fmt.Errorf("read the records of a range: %w", err)
+		}
 	}
 	response.Header = &pb.ResponseHeader{Revision: int64(result.Rev)}
 	response.More, response.Count = result.More, result.Count

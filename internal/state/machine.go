@@ -46,6 +46,8 @@ type Machine struct {
 	nextConf *raftpb.ConfState
 	counts   Counts
 	value    []byte // buffer for the value of an update
+	// unanswered is set while no client of this member waits for the commands.
+	unanswered bool
 	// nextPurges are the purges after this group.
 	nextPurges *Purges
 	// Times in milliseconds since 1970: that of the present log entry, 0 if it has none, and that of the latest entry
@@ -178,8 +180,12 @@ func (m *Machine) Begin() {
 	invariant.Check(m.writer == nil, "a group of commands begins only after the one before it was committed")
 	m.batch.Reset()
 	m.writer = m.kv.Begin(m.batch)
-	m.entryTime = 0
+	m.entryTime, m.unanswered = 0, false
 }
+
+// SetAnswered says whether a client of this member gets the responses of the group's next commands. If not, they lack their
+// records, which may be as large as the store.
+func (m *Machine) SetAnswered(answered bool) { m.unanswered = !answered }
 
 // Apply executes one command of the group. The returned error is a failure of this member, which must then
 // stop; the error of the command is in the Result.

@@ -113,7 +113,7 @@ func (m *Machine) applyPath(tx *mvcc.Tx, p txnPath) (*pb.TxnResponse, error) {
 			answer.Response = &pb.ResponseOp_ResponseDeleteRange{ResponseDeleteRange: one}
 		case *pb.RequestOp_RequestRange:
 			m.counts.Ranges++
-			one, err := txRange(tx, r.RequestRange)
+			one, err := m.txRange(tx, r.RequestRange)
 			if err != nil {
 				return nil, memberFailure(err)
 			}
@@ -139,7 +139,10 @@ func memberFailure(err error) error {
 	return errors.New("execute a transaction that was validated: " + err.Error())
 }
 
-func txRange(tx *mvcc.Tx, r *pb.RangeRequest) (*pb.RangeResponse, error) {
+func (m *Machine) txRange(tx *mvcc.Tx, r *pb.RangeRequest) (*pb.RangeResponse, error) {
+	if m.unanswered {
+		return new(pb.RangeResponse), nil
+	}
 	result, err := tx.Range(Query(r))
 	if err != nil {
 		return nil, err

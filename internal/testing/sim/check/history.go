@@ -127,6 +127,9 @@ func (m *Machine) finishEntries() {
 	}
 }
 
+// SetAnswered does nothing, because the responses of all members are compared.
+func (*Machine) SetAnswered(bool) {}
+
 // Apply executes one command of the group.
 func (m *Machine) Apply(op command.Op) (state.Result, error) {
 	r, err := m.Machine.Apply(op)
