@@ -3,6 +3,7 @@ package mvcc
 import (
 	"bytes"
 	"encoding/binary"
+	"errors"
 
 	"github.com/keelson-db/keelson/internal/storage"
 )
@@ -14,25 +15,38 @@ const maxSingleReads = 3
 // iterator.
 type fetcher struct {
 	s          *Store
+	stored     storage.Reader
 	single     bool // few records are expected
 	sp         span
 	it         *storage.Iter
 	want       []byte
 	positioned bool // the iterator is at or before the expected position of the next key
 
-	large   storage.Resolver
-	scratch []byte // records of the leaf that is being cached
+	large     storage.Resolver
+	lastLarge Pos           // of the large record that was read last
+	inRun     int           // how many large records were each written right after the one before
+	run       *storage.Iter // over the large records; nil until there is such a run
+	scratch   []byte        // records of the leaf that is being cached
 }
 
 func (s *Store) newFetcher(sp span, expected int) fetcher {
-	return fetcher{s: s, sp: sp, single: expected <= maxSingleReads}
+	return fetcher{s: s, stored: s.engine, sp: sp, single: expected <= maxSingleReads}
 }
 
-func (f *fetcher) close() error {
-	if f.it == nil {
-		return nil
+func (r *reader) newFetcher(sp span, expected int) fetcher {
+	if r.snapshot != nil {
+		return fetcher{s: r.s, stored: r.snapshot, sp: sp}
 	}
-	return f.it.Close()
+	return r.s.newFetcher(sp, expected)
+}
+
+func (f *fetcher) close() (err error) {
+	for _, it := range [...]*storage.Iter{f.it, f.run} {
+		if it != nil {
+			err = errors.Join(err, it.Close())
+		}
+	}
+	return err
 }
 
 // add appends an item's record to a result.
@@ -72,7 +86,7 @@ func (f *fetcher) record(it *Item) ([]byte, error) {
 // readFrame reads an item's record as a field "kvs", with one allocation.
 func (s *Store) readFrame(it *Item) ([]byte, error) {
 	const pad = 1 + binary.MaxVarintLen32
-	buf, ok, err := s.readVersion(it.Key, it.Pos(), it.large, pad)
+	buf, ok, err := s.readVersion(it.Key, it.Pos(), it.large(), pad)
 	if err != nil {
 		return nil, err
 	}
@@ -90,13 +104,12 @@ func (s *Store) readFrame(it *Item) ([]byte, error) {
 // in the next row, or a few rows later behind superseded versions and deleted keys, so seek tries some steps
 // first.
 func (f *fetcher) seek(it *Item) ([]byte, error) {
-	if it.large {
-		f.want = storage.AppendReference(f.want[:0], int64(it.Mod), it.Sub)
-		return f.large.Record(f.s.engine, f.want)
+	if it.large() {
+		return f.largeRecord(it)
 	}
 	if f.it == nil {
 		lower, upper := f.sp.bounds()
-		iter, err := f.s.engine.Iter(lower, upper)
+		iter, err := f.stored.Iter(lower, upper)
 		if err != nil {
 			return nil, err
 		}
@@ -129,5 +142,5 @@ func (f *fetcher) seek(it *Item) ([]byte, error) {
 	if len(kv) == 0 {
 		return nil, missingRecordError(it.Key)
 	}
-	return f.large.Record(f.s.engine, kv)
+	return f.large.Record(f.stored, kv)
 }

@@ -5,7 +5,7 @@ import (
 	"unsafe"
 )
 
-// Item is the metadata of a live key in the index. It is immutable except for the pointer to its event.
+// Item is the metadata of a live key in the index. It is immutable except for the pointer to its event, and a length that is learned later.
 type Item struct {
 	Key         string
 	Create, Mod Rev
@@ -16,8 +16,16 @@ type Item struct {
 	// use the event that they got.
 	event atomic.Pointer[Event]
 	Sub   int32
-	large bool // the record is known to be a large one
+	// record has the length of the record, or 0 while that is not known, and largeBit if the record is known to be a large one.
+	record atomic.Uint32
 }
+
+const largeBit = 1 << 31
+
+func (it *Item) large() bool     { return it.record.Load()&largeBit != 0 }
+func (it *Item) setLarge()       { it.record.Or(largeBit) }
+func (it *Item) length() int     { return int(it.record.Load() &^ largeBit) }
+func (it *Item) setLength(n int) { it.record.Or(uint32(n)) }
 
 // Pos is the position of the item's newest version.
 func (it *Item) Pos() Pos { return Pos{it.Mod, it.Sub} }

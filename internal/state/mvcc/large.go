@@ -1,6 +1,7 @@
 package mvcc
 
 import (
+	"bytes"
 	"cmp"
 	"fmt"
 
@@ -24,10 +25,36 @@ func (w *Writer) setRecord(e *Event, record []byte) (large bool) {
 		return false
 	}
 	it := e.item
-	it.large = true
+	it.setLarge()
 	w.head = appendRecord(w.head[:0], it.Key, nil, it.Create, it.Mod, it.Version, it.Lease)
 	w.b.SetLargeRecord(e.Key, int64(e.Pos.Rev), e.Pos.Sub, w.head, record)
 	return true
+}
+
+// minRun is the number of large records in the order in which they were written from which an iterator reads the next ones.
+const minRun = 4
+
+// largeRecord returns the record of a large item, which is valid until the next call. Records that were written in key order are
+// neighbors in their table, where a step of an iterator costs a fraction of a lookup.
+func (f *fetcher) largeRecord(it *Item) (record []byte, err error) {
+	at, last := it.Pos(), f.lastLarge
+	if f.lastLarge, f.inRun = at, f.inRun+1; at != (Pos{last.Rev, last.Sub + 1}) && at != (Pos{last.Rev + 1, 0}) {
+		f.inRun = 0
+	}
+	if f.inRun >= minRun {
+		if f.run == nil {
+			if f.run, err = f.stored.Iter(storage.LargeRecords.Bounds()); err != nil {
+				return nil, err
+			}
+		}
+		f.want = storage.AppendLargeKey(f.want[:0], int64(at.Rev), at.Sub)
+		found := f.inRun > minRun && f.run.Next() && bytes.Equal(f.run.Key(), f.want)
+		if found || f.run.SeekGE(f.want) && bytes.Equal(f.run.Key(), f.want) {
+			return f.run.Value(), f.run.Error()
+		}
+	}
+	f.want = storage.AppendReference(f.want[:0], int64(at.Rev), at.Sub)
+	return f.large.Record(f.stored, f.want)
 }
 
 // readVersion is readRecord with one lookup less if the record is known to be large.

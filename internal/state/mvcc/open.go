@@ -134,7 +134,11 @@ func decodeItem(key, val []byte) (it *Item, shared []byte, err error) {
 		return nil, nil, &storage.DamagedError{Table: "records", Key: bytes.Clone(key), Reason: "the record cannot be read"}
 	}
 	it = &Item{Key: string(r.key), Create: r.create, Mod: r.mod, Sub: sub, Version: r.version, Lease: r.lease}
-	it.large = storage.IsReference(val)
+	if storage.IsReference(val) {
+		it.setLarge()
+	} else {
+		it.setLength(len(val))
+	}
 	return it, shared, nil
 }
 

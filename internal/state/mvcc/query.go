@@ -98,6 +98,7 @@ type RangeResult struct {
 	More    bool   // the result was cut by Limit or MaxBytes
 	Count   int64  // keys in the range at that revision, ignoring limit and filters
 	Rev     Rev    // current revision of the store when it was read
+	Rest    *Rest  // the records after Frames; nil unless View.AllowRest was called and the result is large
 
 	one    [1][]byte // backing array for the frame of a single record
 	chunks []*chunk

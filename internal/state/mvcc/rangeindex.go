@@ -3,6 +3,8 @@ package mvcc
 import (
 	"context"
 	"slices"
+
+	"github.com/keelson-db/keelson/internal/storage"
 )
 
 // checkEvery is the number of records between checks of the context.
@@ -21,7 +23,9 @@ type reader struct {
 	changes int64 // published.changes at base
 	frozen  bool  // root is published, so its leaves do not change
 
-	allowance *allowance // nil without a limit
+	allowance  *allowance // nil without a limit
+	allowsRest bool
+	snapshot   *storage.View // read instead of the engine by a Rest
 }
 
 // query executes a range query.
@@ -50,6 +54,8 @@ func (r *reader) query(ctx context.Context, q RangeQuery) (*RangeResult, error) 
 		res.Count = int64(r.root.count(sp))
 	case sp.kind == spanOne && !p.filtered():
 		err = r.rangeOneKey(p, sp, res)
+	case p.stream && r.allowsRest && p.MaxBytes == 0:
+		err = r.streamHead(ctx, p, sp, res)
 	case p.stream:
 		err = r.streamByIndex(ctx, p, sp, res)
 	default:
@@ -59,6 +65,9 @@ func (r *reader) query(ctx context.Context, q RangeQuery) (*RangeResult, error) 
 		err = r.settle(p, sp, res)
 	}
 	if err != nil {
+		if res.Rest != nil {
+			_ = res.Rest.Close() // it was not read
+		}
 		res.Release()
 		return nil, err
 	}
@@ -85,15 +94,18 @@ func (r *reader) rangeOneKey(p plan, sp span, res *RangeResult) error {
 	return err
 }
 
-// addKeyOnly adds an item without its value, for a query for keys only. The record comes from the index and has no
-// lease, except when the result is sorted by value, as in etcd.
+// addKeyOnly adds an item without its value, for a query for keys only. The record comes from the index.
 func (w *resultWriter) addKeyOnly(p plan, it *Item) {
-	lease := int64(0)
-	if p.Target == ByValue {
-		lease = it.Lease
-	}
-	w.addMetadata(it.Key, it.Create, it.Mod, it.Version, lease)
+	w.addMetadata(it.Key, it.Create, it.Mod, it.Version, p.keyOnlyLease(it))
 	w.endFrame()
+}
+
+// keyOnlyLease returns the lease in a record without its value: none, except when the result is sorted by value, as in etcd.
+func (p plan) keyOnlyLease(it *Item) int64 {
+	if p.Target == ByValue {
+		return it.Lease
+	}
+	return 0
 }
 
 // streamByIndex adds records in key order while it iterates over the index.
@@ -111,7 +123,7 @@ func (r *reader) streamByIndex(ctx context.Context, p plan, sp span, res *RangeR
 	var c cursor
 	c.seek(r.root, sp.lo)
 	// Caching reads whole leaves, so the lower bound of the iterator is the start of the first leaf.
-	fetch := r.s.newFetcher(span{lo: c.leaf.items[0].Key, kind: spanFrom}, limit)
+	fetch := r.newFetcher(span{lo: c.leaf.items[0].Key, kind: spanFrom}, limit)
 	defer func() {
 		if cerr := fetch.close(); err == nil {
 			err = cerr
@@ -174,7 +186,7 @@ func (r *reader) sortByIndex(ctx context.Context, p plan, sp span, res *RangeRes
 	if !res.coverScratch(len(items)*sortedItemBytes, 0) {
 		return nil
 	}
-	fetch := r.s.newFetcher(sp, len(items))
+	fetch := r.newFetcher(sp, len(items))
 	defer func() {
 		if cerr := fetch.close(); err == nil {
 			err = cerr
@@ -189,6 +201,17 @@ func (r *reader) sortByIndex(ctx context.Context, p plan, sp span, res *RangeRes
 		items = items[:p.Limit]
 		res.More = true
 	}
+	if p.MaxBytes = 0; r.allowsRest {
+		p.MaxBytes = headBytes
+	}
+	if err := r.addItems(ctx, p, items, &fetch, res); err != nil {
+		return err
+	}
+	return r.leaveRest(res, p, sp, items[res.N:], len(items)-res.N)
+}
+
+// addItems adds the records of items to an empty result, or fewer if it is full before.
+func (r *reader) addItems(ctx context.Context, p plan, items []*Item, fetch *fetcher, res *RangeResult) error {
 	f := r.s.newResultWriter(res, len(items))
 	for i, it := range items {
 		if i%checkEvery == checkEvery-1 && ctx.Err() != nil {
@@ -199,7 +222,7 @@ func (r *reader) sortByIndex(ctx context.Context, p plan, sp span, res *RangeRes
 		} else if err := fetch.add(&f, it); err != nil {
 			return err
 		}
-		if res.LastKey = []byte(it.Key); !res.covered() {
+		if res.LastKey = []byte(it.Key); f.full(&p.RangeQuery) {
 			break
 		}
 	}

@@ -127,7 +127,7 @@ func (s *Store) itemRecord(it *Item) ([]byte, error) {
 	if e := it.event.Load(); e != nil {
 		return e.KV, nil
 	}
-	kv, ok, err := s.readVersion(it.Key, it.Pos(), it.large, 0)
+	kv, ok, err := s.readVersion(it.Key, it.Pos(), it.large(), 0)
 	if err != nil {
 		return nil, err
 	}

@@ -83,6 +83,7 @@ func (t *Tx) Put(key, value []byte, lease int64) (prev *Item) {
 		}
 		e := newPut(it, value, was)
 		e.item = it
+		it.setLength(len(e.KV))
 		it.event.Store(e)
 		w.addEvent(e, old)
 		prev = old
@@ -109,7 +110,7 @@ func (t *Tx) Delete(key, end []byte) (deleted []*Item) {
 func (w *Writer) addEvent(e *Event, old *Item) {
 	e.addedToRing, e.Time = true, w.time
 	if old != nil {
-		e.prevLarge = old.large
+		e.prevLarge = old.large()
 		if was := old.event.Load(); was != nil {
 			e.prevKV = was.KV
 			if was.Pos.Rev == e.Pos.Rev {

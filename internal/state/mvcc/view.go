@@ -75,7 +75,8 @@ type View struct {
 	gen    *generation
 	closed atomic.Bool
 
-	allowance allowance
+	allowance  allowance
+	allowsRest bool
 }
 
 // View opens a read view of the newest published state. The caller must close it: an open view blocks
@@ -118,7 +119,7 @@ func (v *View) Items(key, end []byte, yield func(*Item) bool) {
 // Range executes a query on the view.
 func (v *View) Range(ctx context.Context, q RangeQuery) (*RangeResult, error) {
 	r := reader{s: v.s, root: v.p.root, hist: &v.p.hist, base: v.p.rev, maxRev: v.p.rev, rev: v.p.rev, compact: v.p.compact,
-		changes: v.p.changes, frozen: true}
+		changes: v.p.changes, frozen: true, allowsRest: v.allowsRest}
 	if v.allowance.memory != nil {
 		r.allowance = &v.allowance
 	}
