@@ -54,8 +54,7 @@ func (e *WatchEncoder) setResponse(r *watch.Response) {
 // Load begins a response and gets its encoded events from the store, which shares them between all watchers.
 func (e *WatchEncoder) Load(store *mvcc.Store, r *watch.Response) error {
 	e.setResponse(r)
-	clear(e.frames) // drop the references to events of earlier responses
-	e.frames, e.sent = e.frames[:0], 0
+	e.Unload()
 	for _, ev := range r.Events {
 		f, err := store.Frame(ev, r.PrevKV && ev.Pos.Rev > r.PrevAfter)
 		if err != nil {
@@ -66,8 +65,14 @@ func (e *WatchEncoder) Load(store *mvcc.Store, r *watch.Response) error {
 	return nil
 }
 
+// Unload drops the events of the last response, which a stream that waits would otherwise keep in memory.
+func (e *WatchEncoder) Unload() {
+	clear(e.frames)
+	e.frames, e.sent = e.frames[:0], 0
+}
+
 // WatchMessage holds the events for one message of the current response, and the message's size. It is valid
-// until the next Load.
+// until the next Load or Unload.
 type WatchMessage struct {
 	frames   [][]byte
 	fragment bool // more events of the same revision follow in other messages
