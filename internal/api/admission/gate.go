@@ -10,6 +10,7 @@ import (
 
 	"github.com/keelson-db/keelson/internal/api/grpchttp2"
 	"github.com/keelson-db/keelson/internal/base/budget"
+	"github.com/keelson-db/keelson/internal/base/ctxtime"
 	"github.com/keelson-db/keelson/internal/service/meter"
 	"github.com/keelson-db/keelson/internal/state/mvcc"
 )
@@ -97,13 +98,16 @@ func (g *Gate) Request(ctx context.Context, bytes int) error {
 
 // Reading is the memory of one response of a gRPC call. One goroutine uses it.
 type Reading struct {
-	gate   *Gate
-	ctx    context.Context
-	copies int64
-	origin *origin       // nil until the response is larger than budget.SmallBytes
-	share  *budget.Share // nil while there is none
-	size   int64         // of share
-	used   int64         // the part of size that the read has asked for
+	gate     *Gate
+	ctx      context.Context
+	copies   int64
+	origin   *origin       // nil until the response is larger than budget.SmallBytes
+	share    *budget.Share // nil while there is none
+	size     int64         // of share
+	used     int64         // the part of size that the read has asked for
+	attempts int           // calls of Reserve; a second one shows that the response needs more than a turn
+	waited   time.Duration
+	paced    bool // the response can be sent in parts
 }
 
 // Reading begins a response that is in memory copies times. The caller ends it with Release or KeepUntilSent.
@@ -132,10 +136,13 @@ func (r *Reading) Cover(bytes int64) bool {
 	if r.used = bytes * r.copies; r.used <= r.size {
 		return true
 	}
-	pool := r.gate.budget.Reads
-	want := max(r.used, min(r.used+r.used/4, pool.Largest()))
-	if r.share == nil {
-		if r.share = pool.TryAcquire(r.origin.client, want); r.share == nil {
+	return r.grow(max(r.used, min(r.used+r.used/4, r.gate.budget.Reads.Largest())))
+}
+
+// grow makes the share this large if that takes no waiting.
+func (r *Reading) grow(want int64) bool {
+	if r.locate(); r.share == nil {
+		if r.share = r.gate.budget.Reads.TryAcquire(r.origin.client, want); r.share == nil {
 			return false
 		}
 	} else if !r.share.TryGrow(want) {
@@ -155,8 +162,15 @@ func (r *Reading) Reserve(bytes int64) (err error) {
 	pool := r.gate.budget.Reads
 	// An estimate can be far too high, so it neither gets the read refused nor costs the client more than one turn.
 	want := max(r.used, min(bytes*r.copies, pool.Capacity()))
+	if r.paced && r.attempts == 0 {
+		want = max(r.used, min(want, r.turn()))
+	}
+	r.attempts++
+	defer func(start time.Time) { r.waited += time.Since(start) }(time.Now())
 	if r.share, err = pool.Acquire(r.ctx, r.origin.client, want); err == nil {
 		r.size, r.used = want, want
+	} else if errors.Is(err, budget.ErrBusy) {
+		ctxtime.Sleep(r.ctx, grpchttp2.RefusalDelay)
 	}
 	return err
 }
@@ -168,7 +182,18 @@ func (r *Reading) Limit(v *mvcc.View) {
 	}
 }
 
-// Read calls read, which must call Limit, until the result fits. If mayWait is false, it returns ErrWouldWait
+// Waited returns how long the response has waited for memory.
+func (r *Reading) Waited() time.Duration { return r.waited }
+
+// Need waits until the response may have this many bytes.
+func (r *Reading) Need(bytes int64) error {
+	if r.Cover(bytes) {
+		return nil
+	}
+	return r.Reserve(bytes)
+}
+
+// Read calls read, which must call Limit or Range, until the result fits. If mayWait is false, it returns ErrWouldWait
 // instead of waiting. After an error the response holds nothing.
 func (r *Reading) Read(mayWait bool, read func() error) error {
 	for {

@@ -42,6 +42,8 @@ type exchange struct {
 	cancel  context.CancelCauseFunc
 	moved   atomic.Int64
 	blocked atomic.Int32 // reads and writes in progress that count as waiting for the client
+	// upgraded counts the messages in place of the body if the request becomes a WebSocket; nil if they are not counted.
+	upgraded *countedBody
 
 	mu       sync.Mutex
 	response *budget.Share
@@ -56,31 +58,43 @@ func (g *Gate) Handler(next http.Handler, endless func(*http.Request) bool) http
 		return next
 	}
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if r.Header.Get("Upgrade") != "" && r.ContentLength == 0 { // a WebSocket takes over the connection
-			next.ServeHTTP(w, r)
-			return
-		}
 		from, id := caller.FromRequest(r), rand.Text()
 		ctx, cancel := context.WithCancelCause(context.WithValue(r.Context(), exchangeKey{}, id))
 		defer cancel(nil)
 		e := &exchange{ResponseWriter: w, cancel: cancel, client: budget.Client{User: from.CertificateName, Address: from.Address, Connection: r.RemoteAddr}}
+		if r.ProtoMajor > 1 { // otherwise the limit of connections applies
+			call, err := g.budget.Calls.Take(e.client, budget.CallBytes)
+			if err != nil {
+				refuse(w, err)
+				return
+			}
+			defer call.Release()
+		}
 		g.exchanges.Store(id, e)
 		defer g.exchanges.Delete(id)
 		defer e.end()
 		r = r.WithContext(ctx)
-		body := &countedBody{ReadCloser: r.Body, exchange: e, ctx: ctx, pool: g.budget.Requests}
-		if r.ContentLength > budget.SmallBytes {
+		body := &countedBody{Reader: r.Body, Closer: r.Body, exchange: e, ctx: ctx, pool: g.budget.Requests}
+		switch {
+		case r.ContentLength > budget.SmallBytes:
 			if err := body.admit(r.ContentLength); err != nil {
-				w.Header().Set("Retry-After", "1")
-				http.Error(w, err.Error(), http.StatusTooManyRequests)
+				refuse(w, err)
 				return
 			}
 			r.Body = body
-		} else if r.ContentLength < 0 && !endless(r) {
+		case endless(r):
+		case r.ContentLength < 0:
 			r.Body = body
+		case r.ContentLength == 0:
+			e.upgraded = body
 		}
 		next.ServeHTTP(e, r)
 	})
+}
+
+func refuse(w http.ResponseWriter, err error) {
+	w.Header().Set("Retry-After", "1")
+	http.Error(w, err.Error(), http.StatusTooManyRequests)
 }
 
 // DialOptions returns the options with which a connection of the server to itself names the exchange of each call.
@@ -160,12 +174,15 @@ func (e *exchange) Drop(reason error) {
 }
 
 // Write implements http.ResponseWriter.
-func (e *exchange) Write(b []byte) (written int, err error) {
+func (e *exchange) Write(b []byte) (int, error) { return e.writeTo(e.ResponseWriter, b) }
+
+// writeTo writes to the client, and records its progress.
+func (e *exchange) writeTo(w io.Writer, b []byte) (written int, err error) {
 	e.blocked.Add(1)
 	defer e.blocked.Add(-1)
 	for more := true; more; more = err == nil && written < len(b) {
 		var n int
-		n, err = e.ResponseWriter.Write(b[written:min(len(b), written+writeBytes)])
+		n, err = w.Write(b[written:min(len(b), written+writeBytes)])
 		written += n
 		e.moved.Add(int64(n))
 	}
@@ -187,7 +204,8 @@ func (e *exchange) Unwrap() http.ResponseWriter { return e.ResponseWriter }
 
 // countedBody is the body of a request that is large, or may turn out to be.
 type countedBody struct {
-	io.ReadCloser
+	io.Reader
+	io.Closer
 	exchange *exchange
 	ctx      context.Context
 	pool     *budget.Pool
@@ -214,9 +232,11 @@ func (b *countedBody) Read(p []byte) (int, error) {
 			return 0, err
 		}
 	}
-	b.exchange.blocked.Add(1)
-	defer b.exchange.blocked.Add(-1)
-	n, err := b.ReadCloser.Read(p)
+	if b.exchange.upgraded == nil { // a WebSocket is also read while its client waits
+		b.exchange.blocked.Add(1)
+		defer b.exchange.blocked.Add(-1)
+	}
+	n, err := b.Reader.Read(p)
 	b.read += int64(n)
 	b.exchange.moved.Add(int64(n))
 	return n, err

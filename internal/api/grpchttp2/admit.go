@@ -2,6 +2,7 @@ package grpchttp2
 
 import (
 	"context"
+	"net/http"
 	"time"
 
 	"google.golang.org/grpc/codes"
@@ -17,6 +18,14 @@ const (
 	notAsked admission = iota
 	asking
 	admitted
+	refused // it only waits for its status
+)
+
+const (
+	// RefusalDelay is how long a refusal takes. Clients repeat a call at once, and thousands of them would leave no time for any other work.
+	RefusalDelay = 250 * time.Millisecond
+	// maxUncounted is how many calls of a connection may wait for their refusal outside its tally. Further ones get it at once.
+	maxUncounted = 1024
 )
 
 // heldBack reports whether the call has to wait for Options.Admit, and asks when the length of a large request is known. Until
@@ -26,7 +35,41 @@ func (k *call) heldBack() bool {
 		k.admission, k.large = asking, true
 		k.conn.server.workers.run(admitTask{k, k.in.firstLen})
 	}
-	return k.admission == asking
+	return k.admission == asking || k.admission == refused
+}
+
+// admitCall starts a call if the tally of its connection has room. etcd's clients repeat a refused write only after
+// DeadlineExceeded, and open a stream again only after Unavailable. The lock is held.
+func (c *conn) admitCall(k *call) {
+	err := c.tally.Add(budget.CallBytes)
+	if err == nil {
+		c.startCall(k)
+		return
+	}
+	st := status.New(codes.Unavailable, err.Error())
+	if k.method.stream == nil {
+		st = status.New(codes.DeadlineExceeded, err.Error())
+	}
+	if c.uncounted >= maxUncounted {
+		c.rejectCall(k, st, http.StatusOK)
+		return
+	}
+	c.uncounted++
+	k.uncounted = true
+	k.refuse(st)
+	c.startCall(k)
+}
+
+// refuse discards what a call has received and will receive, and ends it after RefusalDelay. The lock is held.
+func (k *call) refuse(st *status.Status) {
+	k.admission = refused
+	k.in.free()
+	time.AfterFunc(RefusalDelay, func() {
+		k.conn.out.Lock()
+		k.end(st, false)
+		k.conn.out.flushAsync()
+		k.cancel()
+	})
 }
 
 // admitTask waits until a call is admitted, and lets it go on.
@@ -38,11 +81,12 @@ type admitTask struct {
 // run implements task.
 func (t admitTask) run() {
 	k, out := t.call, &t.call.conn.out
-	if err := k.conn.server.options.Admit(k, t.bytes); err != nil {
-		k.finish(asStatus(err), false)
+	err := k.conn.server.options.Admit(k, t.bytes)
+	if out.Lock(); err != nil {
+		k.refuse(asStatus(err))
+		out.Unlock()
 		return
 	}
-	out.Lock()
 	k.admission = admitted
 	begin := !k.closed && k.requestReady()
 	k.started = begin
@@ -69,7 +113,7 @@ func (k *call) Progress() (moved int64, awaited bool) {
 		return int64(k.in.size), true
 	}
 	// The goroutine of a call may also be blocked in a write to the connection.
-	return k.sentBytes, k.sending.remaining > 0 || k.method.stream != nil && k.conn.out.writing && k.conn.out.sameWrite(&k.writeSeen)
+	return k.sentBytes, k.sending.remaining > 0 || k.headerSent && k.conn.out.writing && k.conn.out.sameWrite(&k.writeSeen)
 }
 
 // sameWrite reports whether no write has ended since the last call with this variable.

@@ -44,6 +44,7 @@ type call struct {
 	canReceive notify.Wakeup // nil until a receiver waits
 
 	admission admission
+	uncounted bool   // the tally of the connection had no room
 	sentBytes int64  // of all messages
 	writeSeen uint64 // output.writes at the last call of Progress
 
@@ -98,7 +99,7 @@ func (k *call) requestReady() bool {
 // sendWindowUpdate returns received bytes to the stream's flow-control window. It reports whether it appended a frame.
 // The lock is held.
 func (k *call) sendWindowUpdate() bool {
-	if k.admission == asking {
+	if k.admission == asking || k.admission == refused {
 		return false
 	}
 	more := k.in.windowIncrement()

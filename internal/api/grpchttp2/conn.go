@@ -13,6 +13,7 @@ import (
 	"golang.org/x/net/http2"
 	"google.golang.org/grpc/peer"
 
+	"github.com/keelson-db/keelson/internal/base/budget"
 	"github.com/keelson-db/keelson/internal/base/caller"
 )
 
@@ -59,6 +60,8 @@ type conn struct {
 
 	calls         map[uint32]*call // calls whose streams are open
 	activeStreams int              // calls that count against MaxConcurrentStreams
+	tally         *budget.Tally    // of the same calls
+	uncounted     int              // those of them that the tally has refused
 	abandoned     int              // calls whose stream has ended while their handler still runs
 	lastID        uint32           // the highest stream ID that the client has opened
 	recentResets  [maxRecentResets]uint32
@@ -110,6 +113,9 @@ func (c *conn) handshake() error {
 	}
 	client.Addr, client.LocalAddr = caller.Addr(c.net.RemoteAddr()), c.net.LocalAddr()
 	c.values = peer.NewContext(context.Background(), &client)
+	if calls := c.server.options.Calls; calls != nil {
+		c.tally = calls(c.values)
+	}
 	c.in = bufio.NewReaderSize(connReader{c}, readBufferBytes)
 	c.out.conn, c.out.direct = c.net, newDirectWriter(c.net)
 	c.framer = http2.NewFramer(&c.out, c.in)
@@ -220,12 +226,17 @@ func (c *conn) closeStream(k *call) {
 		c.abandoned++
 		return
 	}
-	c.releaseStream()
+	c.releaseStream(k)
 }
 
 // releaseStream stops counting a call whose stream has ended and whose handler has returned. The lock is held.
-func (c *conn) releaseStream() {
+func (c *conn) releaseStream(k *call) {
 	c.activeStreams--
+	if k.uncounted {
+		c.uncounted--
+	} else {
+		c.tally.Remove(budget.CallBytes)
+	}
 	c.closeIfDrained()
 	c.out.written.Broadcast()
 }

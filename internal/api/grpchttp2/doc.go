@@ -24,7 +24,7 @@
 // at once and waits only for the write in progress (at most maxPendingBytes and two frames). Calls with
 // larger messages take turns of one frame each; the writing goroutine appends these frames directly before
 // each write. When the client's connection window is exhausted, small messages wait too. When it opens, they
-// go first, with one frame of a large message after each maxFrameBytes of small ones.
+// go first, with one frame of a large message after each maxFrameBytes of small ones. A PartialMessage is made while it is sent.
 //
 // # Goroutines
 //
@@ -52,8 +52,8 @@
 //   - data that a client may send before it is read: streamWindow, connWindow; a larger request waits for Options.Admit
 //   - pending output: maxPendingBytes for senders; reading stops at maxUnwrittenBytes and maxUnwrittenControl, and slows
 //     down at maxWaitingSenders
-//   - calls: Options.MaxConcurrentStreams, maxAbandoned
-//   - time: Options.HandshakeTimeout, Options.Keepalive, drainTime, lingerTime
+//   - calls: Options.MaxConcurrentStreams, Options.Calls, maxUncounted, maxAbandoned
+//   - time: Options.HandshakeTimeout, Options.Keepalive, drainTime, lingerTime, partStallTime, RefusalDelay
 //
 // Not supported, unlike in gRPC's server: interceptors, stats handlers, channelz, binary logs,
 // grpc.SetSendCompressor and limits on a connection's age.

@@ -9,6 +9,8 @@ import (
 	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/encoding"
 	"google.golang.org/grpc/keepalive"
+
+	"github.com/keelson-db/keelson/internal/base/budget"
 )
 
 // Defaults for the zero values in Options. They are those of gRPC's server.
@@ -37,6 +39,9 @@ type Options struct {
 	// Admit waits until a call with a single request may receive and decode one of more than maxStartedBytes. Its error
 	// ends the call. If it is nil, no call waits.
 	Admit func(call context.Context, bytes int) error
+	// Calls returns the tally for the calls of a connection, given a context with its peer. A call for which it has no room is
+	// refused. If Calls is nil, none is.
+	Calls func(conn context.Context) *budget.Tally
 }
 
 // withDefaults returns the options with defaults in place of zero values.

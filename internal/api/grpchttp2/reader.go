@@ -260,6 +260,8 @@ func (c *conn) admitData(head http2.FrameHeader) (*call, error) {
 	switch {
 	case k == nil && (c.wasReset(head.StreamID) || c.goAwayLastID > 0 && head.StreamID > c.goAwayLastID):
 		return nil, nil
+	case k != nil && k.admission == refused:
+		return nil, nil
 	case k == nil || k.in.ended:
 		return nil, streamError{head.StreamID, http2.ErrCodeStreamClosed}
 	case int(head.Length) > k.in.window:

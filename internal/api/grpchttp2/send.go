@@ -44,13 +44,7 @@ func (k *call) encode(v any, last bool) (s sendBuffer, err error) {
 		}
 	}
 	n := data.Len()
-	switch {
-	case int64(n) > math.MaxUint32: // an int may have 32 bits
-		err = status.Errorf(codes.ResourceExhausted, "grpc: message too large (%d bytes)", n)
-	case n > k.conn.server.options.MaxSendBytes:
-		err = status.Errorf(codes.ResourceExhausted, "trying to send message larger than max (%d vs. %d)", n, k.conn.server.options.MaxSendBytes)
-	}
-	if err != nil {
+	if err := k.checkLength(int64(n)); err != nil {
 		data.Free()
 		return s, err
 	}
@@ -58,6 +52,17 @@ func (k *call) encode(v any, last bool) (s sendBuffer, err error) {
 	s.prefix[0] = flag
 	binary.BigEndian.PutUint32(s.prefix[1:], uint32(n))
 	return s, nil
+}
+
+// checkLength returns an error for a message that is too long to be sent.
+func (k *call) checkLength(n int64) error {
+	switch limit := k.conn.server.options.MaxSendBytes; {
+	case n > math.MaxUint32:
+		return status.Errorf(codes.ResourceExhausted, "grpc: message too large (%d bytes)", n)
+	case n > int64(limit):
+		return status.Errorf(codes.ResourceExhausted, "trying to send message larger than max (%d vs. %d)", n, limit)
+	}
+	return nil
 }
 
 // send sends s in as many frames as needed and returns when all of them are appended to the output.
@@ -187,7 +192,7 @@ func (k *call) end(st *status.Status, returned bool) {
 		k.returned = true
 		if k.closed {
 			c.abandoned--
-			c.releaseStream()
+			c.releaseStream(k)
 		}
 	}
 	if !k.closed {

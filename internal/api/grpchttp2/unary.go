@@ -54,6 +54,10 @@ func (k *call) Receive(request any) error { return k.receiveChecked(request) }
 // Reply implements UnaryCall. A response that cannot be appended to the output now is sent by a goroutine that waits.
 func (k *call) Reply(response any, err error) {
 	k.stopWaiting()
+	if m, ok := response.(PartialMessage); ok && err == nil {
+		k.conn.server.workers.run(&partialReply{k, m})
+		return
+	}
 	var s sendBuffer
 	if err == nil {
 		s, err = k.encode(response, true)

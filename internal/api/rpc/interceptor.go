@@ -14,7 +14,6 @@ import (
 	"google.golang.org/grpc/peer"
 	"google.golang.org/grpc/status"
 
-	"github.com/keelson-db/keelson/internal/api/apicodec"
 	"github.com/keelson-db/keelson/internal/api/audit"
 	"github.com/keelson-db/keelson/internal/api/grpchttp2"
 	"github.com/keelson-db/keelson/internal/base/metrics"
@@ -149,7 +148,7 @@ func (s *countedStream) SendMsg(out any) error {
 // logSlowWhenSent postpones the check for slowness of a request with a large response until the transport has
 // sent that response. It returns false if the response is not large, and the caller must check.
 func (i *interceptor) logSlowWhenSent(trace *requestTrace, full string, start time.Time, in, out any) bool {
-	encoded, ok := out.(*apicodec.Encoded)
+	encoded, ok := out.(interface{ WhenSent(func()) bool })
 	if !ok {
 		return false
 	}

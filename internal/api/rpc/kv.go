@@ -51,10 +51,13 @@ func (s *kvServer) quick(request any) bool {
 	case *pb.RangeRequest:
 		return quickRange(r) && !s.pace.slow()
 	case *pb.TxnRequest:
-		return !readOnly(r) || !s.pace.slow() && len(r.Success)+len(r.Failure) <= maxQuickRanges &&
+		if !readOnly(r) {
+			return s.smallResponse(r)
+		}
+		return !s.pace.slow() && len(r.Success)+len(r.Failure) <= maxQuickRanges &&
 			everyOp(r, func(op *pb.RequestOp) bool { return quickRange(op.GetRequestRange()) })
 	}
-	return true
+	return s.smallResponse(request)
 }
 
 // maxQuickRanges is how many ranges a quick transaction may have.
@@ -72,13 +75,23 @@ func (s *kvServer) rangeKeys(ctx context.Context, r *pb.RangeRequest) (p plan[ap
 	p = plan[apicodec.Message]{replica: s.replica, readIndex: s.needsReadIndex(r.Serializable)}
 	p.respond = func(_ state.Result, err error) (apicodec.Message, error) {
 		var res *mvcc.RangeResult
+		var restBytes int64
 		if err == nil {
 			memory := s.newReading(ctx)
 			defer s.readings.Put(memory)
+			if len(r.RangeEnd) > 0 {
+				memory.AllowParts()
+			}
 			if res, err = s.readRange(ctx, r, state.Query(r), memory); errors.Is(err, admission.ErrWouldWait) {
 				return nil, err
 			}
 			memory.KeepUntilSent()
+			traceStep(ctx, stepMemory, memory.Waited())
+		}
+		if err == nil && res.Rest != nil {
+			if restBytes, err = res.Rest.Bytes(ctx); err != nil {
+				_ = res.Rest.Close() // it was only read
+			}
 		}
 		took := time.Since(start)
 		s.rangeTook.Observe(took, err)
@@ -86,7 +99,11 @@ func (s *kvServer) rangeKeys(ctx context.Context, r *pb.RangeRequest) (p plan[ap
 		if err != nil {
 			return nil, err
 		}
-		return apicodec.RangeResponse{Header: s.headerAt(res.Rev), Result: res, More: res.More, Count: res.Count}.Encode(), nil
+		out := apicodec.RangeResponse{Header: s.headerAt(res.Rev), Result: res, More: res.More, Count: res.Count}
+		if res.Rest != nil {
+			return out.EncodePartial(restBytes), nil
+		}
+		return out.Encode(), nil
 	}
 	return p, nil
 }
@@ -131,11 +148,10 @@ func (s *kvServer) readFromView(ctx context.Context, r *pb.RangeRequest, q mvcc.
 	start := time.Now()
 	view := s.store.View()
 	defer view.Close()
-	memory.Limit(view)
 	if err := s.authorizeRead(ctx, r); err != nil {
 		return nil, err
 	}
-	res, err := view.Range(ctx, q)
+	res, err := memory.Range(ctx, view, q)
 	took := time.Since(start)
 	if quickRange(r) {
 		s.pace.record(took, s.store.SlowReads())
@@ -154,11 +170,17 @@ func (s *kvServer) put(ctx context.Context, r *pb.PutRequest) (p plan[*pb.PutRes
 	if err := checkPut(r); err != nil {
 		return p, err
 	}
+	if err := s.reserveResponse(ctx, r, prevCopies); err != nil {
+		return p, err
+	}
 	return s.puts.prepare(ctx, r)
 }
 
 func (s *kvServer) deleteRange(ctx context.Context, r *pb.DeleteRangeRequest) (p plan[*pb.DeleteRangeResponse], err error) {
 	if err := checkDelete(r); err != nil {
+		return p, err
+	}
+	if err := s.reserveResponse(ctx, r, prevCopies); err != nil {
 		return p, err
 	}
 	return s.deletes.prepare(ctx, r)
@@ -172,6 +194,9 @@ func (s *kvServer) txn(ctx context.Context, r *pb.TxnRequest) (p plan[*pb.TxnRes
 		return p, err
 	}
 	if !readOnly(r) {
+		if err := s.reserveResponse(ctx, r, txnCopies); err != nil {
+			return p, err
+		}
 		return s.txns.prepare(ctx, r)
 	}
 	start := time.Now()
@@ -187,6 +212,7 @@ func (s *kvServer) txn(ctx context.Context, r *pb.TxnRequest) (p plan[*pb.TxnRes
 				return nil, err
 			}
 			memory.KeepUntilSent()
+			traceStep(ctx, stepMemory, memory.Waited())
 			s.counts.Txns.Inc()
 		}
 		took := time.Since(start)

@@ -56,7 +56,7 @@ func maintenanceMethods(d Deps) (*maintenanceServer, serviceMethods) {
 		alarmChanges: newTypedProposer(d, "Alarm", func(out *pb.AlarmResponse, h *pb.ResponseHeader) { out.Header = h }),
 	}
 	hashes := &hashServer{headers: d.headers(), machine: d.Machine, versions: down.versions, metrics: d.Metrics.MVCC}
-	snapshots := &snapshotServer{machine: d.Machine, versions: down.versions, took: d.Metrics.Disk.BackendSnapshot, log: d.Log, stallTimeout: snapshotStallTimeout}
+	snapshots := &snapshotServer{machine: d.Machine, gate: d.gate, versions: down.versions, took: d.Metrics.Disk.BackendSnapshot, log: d.Log, stallTimeout: snapshotStallTimeout}
 	return m, serviceMethods{
 		unary: map[string]unaryMethod{
 			"Alarm":      preauthorizedMethod(d.access(), m.alarm),

@@ -12,7 +12,7 @@ import (
 )
 
 const (
-	// txnCopies is how often the records of a read-only transaction are in memory: as read, decoded and encoded.
+	// txnCopies is how often the records of a transaction are in memory: as read, decoded and encoded.
 	txnCopies = 3
 	// historyPageBytes is the memory of one page of history, as read and encoded.
 	historyPageBytes = 8 << 20

@@ -64,6 +64,7 @@ func starter[In, Out any](u *unary, method planner[In, Out], quick func(request 
 
 // prepare calls the method and passes its plan to the replica.
 func (c *plannedCall[In, Out]) prepare() {
+	c.sharesGoroutine = !c.slow
 	err := c.begin(c.call, c.unary, &c.message)
 	if err == nil {
 		c.plan, err = c.method(&c.requestTrace, &c.message)

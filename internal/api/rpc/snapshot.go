@@ -18,6 +18,7 @@ import (
 	"google.golang.org/grpc/mem"
 	"google.golang.org/grpc/status"
 
+	"github.com/keelson-db/keelson/internal/api/admission"
 	"github.com/keelson-db/keelson/internal/api/apicodec"
 	"github.com/keelson-db/keelson/internal/migrate/etcdsnapshot"
 	"github.com/keelson-db/keelson/internal/state"
@@ -37,6 +38,7 @@ var errSnapshotStalled = status.Error(codes.DeadlineExceeded, "keelson: snapshot
 // snapshotServer implements Maintenance.Snapshot.
 type snapshotServer struct {
 	machine      *state.Machine
+	gate         *admission.Gate
 	versions     func() etcdsnapshot.Versions
 	took         prometheus.Observer
 	log          *slog.Logger
@@ -47,6 +49,9 @@ type snapshotServer struct {
 // the sending, because a send to a client that does not read blocks until the call has ended.
 func (s *snapshotServer) send(_ *pb.SnapshotRequest, stream grpc.ServerStream) error {
 	start := time.Now()
+	if err := s.gate.Snapshot(stream.Context()); err != nil {
+		return err
+	}
 	versions := s.versions()
 	file, err := etcdsnapshot.Open(s.machine, versions)
 	if err != nil {

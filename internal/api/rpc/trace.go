@@ -19,13 +19,14 @@ const (
 	stepQuorum             // waiting until other members have committed an entry or confirmed a read index
 	stepApply              // applying the entries before the command, and the command
 	stepRead               // reading from the read view
+	stepMemory             // waiting for a share of the memory budget
 	stepSend               // until the transport has taken all of a large response
 	steps
 )
 
 // String returns the name of the step in the log.
 func (s step) String() string {
-	return [steps]string{"queue", "sync", "quorum", "apply", "read", "send"}[s]
+	return [steps]string{"queue", "sync", "quorum", "apply", "read", "memory", "send"}[s]
 }
 
 // requestTrace is the context of a unary request, which also records the duration of each step. With a context
@@ -54,11 +55,11 @@ func traceCommand(ctx context.Context, took state.Timings) {
 	}
 }
 
-// traceRead records the duration of a whole read: all time outside stepRead was spent waiting for the
+// traceRead records the duration of a whole read: all time outside stepRead and stepMemory was spent waiting for the
 // quorum.
 func traceRead(ctx context.Context, whole time.Duration) {
 	if t, ok := ctx.(*requestTrace); ok {
-		t.durations[stepQuorum] += whole - t.durations[stepRead]
+		t.durations[stepQuorum] += whole - t.durations[stepRead] - t.durations[stepMemory]
 	}
 }
 

@@ -49,6 +49,7 @@ func (w *watchServer) Watch(stream pb.Watch_WatchServer) error {
 	defer cancel(nil)
 	s.Memory = w.gate.CatchUp(ctx)
 	defer s.Memory.Release()
+	s.Tally = w.gate.Watchers(ctx)
 	authorizer := &watchAuthorizer{access: w.access, ctx: stream.Context(), stream: s}
 	go func() {
 		if err := receiveWatches(ctx, stream, s, authorizer); err != nil {
@@ -168,6 +169,7 @@ func (s *watchSender) send(store *mvcc.Store, responses []*watch.Response) error
 			}
 		}
 	}
+	s.encoder.Unload()
 	return s.burst.Flush()
 }
 

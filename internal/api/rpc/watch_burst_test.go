@@ -7,9 +7,14 @@ import (
 	"strings"
 	"testing"
 	"time"
+	"weak"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"google.golang.org/grpc"
 	"google.golang.org/protobuf/proto"
+
+	"github.com/keelson-db/keelson/internal/service/watch"
+	"github.com/keelson-db/keelson/internal/state/mvcc"
 )
 
 // TestWatchResponsesAreSentInBursts guards against watches that still work without bursts, at twice the cost.
@@ -90,3 +95,32 @@ func TestMessagesInBurstsAreCounted(t *testing.T) {
 		t.Errorf("%d bytes were counted, %d sent", got, size)
 	}
 }
+
+// TestSenderForgetsSentEvents guards the memory limit: a stream that waits must not hold the history that it has sent.
+func TestSenderForgetsSentEvents(t *testing.T) {
+	w := newWatchFixture(t, 1<<20)
+	defer w.close()
+	w.put(t, "key", strings.Repeat("v", 1000))
+	stored, err := mvcc.Open(w.engine, mvcc.Options{}) // it has no events in memory
+	if err != nil {
+		t.Fatal(err)
+	}
+	events, _, err := stored.EventsAfter(mvcc.FirstRev, 1, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	record, response := weak.Make(&events[0].KV[0]), &watch.Response{Events: events}
+	sender := &watchSender{stream: discardingStream{}}
+	if err := sender.send(stored, []*watch.Response{response}); err != nil {
+		t.Fatal(err)
+	}
+	clear(events)
+	if runtime.GC(); record.Value() != nil {
+		t.Error("the event is still in memory")
+	}
+	runtime.KeepAlive(sender)
+}
+
+type discardingStream struct{ grpc.ServerStream }
+
+func (discardingStream) SendMsg(any) error { return nil }

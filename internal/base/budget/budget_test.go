@@ -17,6 +17,7 @@ const mib = 1 << 20
 // testPool has 32 MiB, a lane of 4 MiB for connections with up to 1 MiB, and a queue of 409.
 func testPool() (*Budget, *Pool) {
 	b := New(NewPlan(512 * mib))
+	b.Requests = newPool("requests", 32*mib, 32*mib, b.Plan)
 	return b, b.Requests
 }
 

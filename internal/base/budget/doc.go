@@ -2,13 +2,13 @@
 //
 // A Budget has one Pool for each kind of work. Work takes a Share of a pool before it allocates, and releases it when the
 // memory is garbage. Work that needs at most SmallBytes takes none, so keepalives, small transactions and health checks never
-// wait, and neither does raft.
+// wait, and neither does raft. A Tally counts such work by its number, and refuses the connection that has too much of it.
 //
 // Waiting work is served by start-time fair queueing on bytes: first among users (or addresses, for clients without a name),
 // then among the connections of one. A modest share of a connection that holds little passes the queue in a lane of its own.
 //
-// Goroutines: while work waits, Budget.Run moves the shares of slow clients to their pool's reserve, and when that is full it
-// drops the clients that neither read nor send. LimitRuntime steers the garbage collector.
+// Goroutines: while work waits, Budget.Run shrinks the shares of slow clients or moves them to their pool's reserve, and when that
+// is full it drops the clients that neither read nor send. LimitRuntime steers the garbage collector.
 //
 // Invariants: work holds at most one share of a pool, and waits for Requests before Reads, so waiting cannot deadlock. A
 // share that is larger than its pool is granted when it is the only one. A pool's mutex is not held while a Peer is called.

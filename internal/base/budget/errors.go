@@ -23,9 +23,13 @@ func (p *Pool) busyError() error {
 	return fmt.Errorf("%w: the queue for %s under %s is full, and this one was not executed; try again with fewer at once", ErrBusy, p.name, p.flag())
 }
 
+func (p *Pool) crowdedError() error {
+	return fmt.Errorf("%w: the memory for open calls and watchers under %s is used up, and this one was not executed; try again with fewer at once", ErrBusy, p.flag())
+}
+
 func (p *Pool) tooLargeError(bytes int64) error {
-	return fmt.Errorf("%w: this needs at least %s, and one request may use half of %s; read in pages with a limit, or raise the flag",
-		ErrTooLarge, humanize.IBytes(uint64(bytes)), p.flag())
+	return fmt.Errorf("%w: this needs at least %s, and one request may use %s under %s; nothing was executed: ask for fewer keys at once, or raise the flag",
+		ErrTooLarge, humanize.IBytes(uint64(bytes)), humanize.IBytes(uint64(p.Largest())), p.flag())
 }
 
 func (p *Pool) stalledError() error {

@@ -31,14 +31,14 @@ func (s *Share) observe(now time.Time) (slow bool) {
 		s.since = time.Time{}
 		return false
 	}
-	if moved != s.moved || s.since.IsZero() {
+	if s.pace = moved - s.moved; s.pace != 0 || s.since.IsZero() {
 		s.moved, s.since = moved, now
 	}
 	s.awaited++
 	return s.awaited >= slowChecks
 }
 
-// park moves shares to the reserve if work waits. It returns false if work still waits and one of them did not fit.
+// park shrinks shares or moves them to the reserve if work waits. It returns false if work still waits and one of them did not fit.
 func (p *Pool) park(shares []*Share) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -49,6 +49,11 @@ func (p *Pool) park(shares []*Share) bool {
 	for _, s := range shares {
 		switch {
 		case s.state != inPool && s.state != inLane:
+		case s.least > 0 && s.least < s.bytes:
+			if s.pace < slowBytes {
+				p.charge(s, s.least-s.bytes)
+				s.bytes = s.least
+			}
 		case p.parked+s.bytes > p.reserve:
 			all = false
 		default:

@@ -20,14 +20,14 @@ const (
 	// connectionBytes is the part of the limit that allows one client connection.
 	connectionBytes = 128 << 10
 	// The capacities of the pools do not grow beyond these sizes, because more work in flight only adds delay (bytes).
-	maxRequestsBytes, maxReadsBytes, maxWatchesBytes = 32 << 20, 192 << 20, 128 << 20
+	maxRequestsBytes, maxReadsBytes, maxWatchesBytes = 16 << 20, 192 << 20, 128 << 20
 )
 
 // Plan divides a memory limit. About half of it stays free for the index, connections and the garbage collector.
 type Plan struct {
 	// Limit is the ceiling for the resident memory of the process (bytes).
 	Limit int64
-	// Explicit is set if the operator has chosen the limit. Only then are connections and single responses limited by it.
+	// Explicit is set if the operator has chosen the limit. Then it is strict about connections, calls and single responses.
 	Explicit bool
 }
 
@@ -81,9 +81,17 @@ func LimitForIndex(indexBytes int64) int64 { return 4 * indexBytes }
 // largestShare returns the size above which a single piece of work is refused (bytes).
 func (p Plan) largestShare() int64 {
 	if !p.Explicit {
-		return math.MaxInt64
+		return 2 * p.Limit // no less than the machine or the cgroup has
 	}
 	return p.Limit / 2
+}
+
+// callsBytes returns the memory for open calls and watchers.
+func (p Plan) callsBytes() int64 {
+	if !p.Explicit {
+		return p.Limit / 2
+	}
+	return p.Limit / 5
 }
 
 // runtimeLimit returns the soft limit of the Go runtime, which counts the live heap and an overhead (bytes). It stays above

@@ -24,10 +24,12 @@ type Share struct {
 	state shareState
 	paid  bool // it comes from Acquire, so it need not queue again to grow
 	peer  Peer
+	least int64 // see Shrinkable; 0 if the share cannot shrink
 
 	// Only checkPeers uses these.
 	awaited int // checks at which the server waited for the client
 	moved   int64
+	pace    int64     // by how much moved has grown since the check before
 	since   time.Time // when moved was first seen; zero while the server does not wait for the client
 }
 
@@ -46,6 +48,14 @@ func (s *Share) Watch(peer Peer) {
 	if s.peer == nil && s.state != released {
 		s.peer, s.pool.watched[s] = peer, struct{}{}
 	}
+}
+
+// Shrinkable says that the work holds only this many bytes. The remainder of the share limits how much such work runs at once,
+// and is taken away if the peer is slow while others wait.
+func (s *Share) Shrinkable(held int64) {
+	s.pool.mu.Lock()
+	defer s.pool.mu.Unlock()
+	s.least = held
 }
 
 // TryGrow makes the share at least this large if that takes no waiting, and reports whether it is.

@@ -38,7 +38,7 @@ type HeldBack struct {
 
 // PoolStatus describes a pool. Its counts start with the pool.
 type PoolStatus struct {
-	Name           string // "requests", "reads" or "watches"
+	Name           string // "requests", "reads", "watches", "calls" or "snapshots"
 	Capacity, Used int64  // bytes
 	Waiting        int
 	Counts

@@ -18,6 +18,8 @@ func checkMemory(f *Facts) (found []Finding) {
 			{"requests", "large writes", "Have the client send fewer large writes at once."},
 			{"reads", "reads", "Have the client read in pages, run fewer lists at once, or watch instead of listing again."},
 			{"watches", "watchers that catch up", "Have the client read its watches promptly, and start them at a recent revision."},
+			{"calls", "open calls and watchers", "Have the client make fewer calls at once, and cancel the watches that it does not need."},
+			{"snapshots", "snapshots", "Have the client download fewer snapshots at once."},
 		} {
 			clients := heldBack([]*Member{m}, func(h *keelsonpb.HeldBack) bool { return h.MemoryPool == pool.name })
 			refused, dropped, waited := memoryPressure(m, pool.name)
@@ -27,7 +29,7 @@ func checkMemory(f *Facts) (found []Finding) {
 			one := Finding{
 				ID: "memory-limited", Severity: Note, Certainty: Certain, Members: names([]*Member{m}),
 				Happened: fmt.Sprintf("On %s, the memory for %s was used up in the last minute.", m, pool.work),
-				Meaning:  "Large requests wait for their turn. Small ones, such as lease renewals, are not affected.",
+				Meaning:  "The clients that cause the load wait or are refused. Small requests of others, such as lease renewals, are not affected.",
 				Advice:   pool.advice + " If the load is as intended, spread the clients over the members, or give the member more memory and raise --memory-limit",
 				Command:  "keelson top",
 			}

@@ -87,7 +87,9 @@ func (s *Stream) catchUp() error {
 		s.cancelCompacted(work, compact)
 		return nil
 	}
+	h.readers <- struct{}{}
 	events, upTo, err := h.store.EventsWithin(from-1, s.reader.maxEvents, readTargetBytes, s.reader.buf[:0])
+	<-h.readers
 	s.reader.buf = events
 	if errors.Is(err, mvcc.ErrCompacted) {
 		_, compact = h.revs()

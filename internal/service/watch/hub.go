@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"runtime"
 	"sync"
 	"time"
 
@@ -15,6 +16,8 @@ import (
 type Hub struct {
 	store *mvcc.Store
 	opts  Options
+	// readers has a token for each stream that reads history. Without a bound, writes would queue for a core behind all of them.
+	readers chan struct{}
 
 	mu      sync.Mutex
 	pos     mvcc.Rev    // all events up to this revision have been distributed
@@ -54,6 +57,7 @@ func New(store *mvcc.Store, o Options) *Hub {
 	h := &Hub{
 		store:   store,
 		opts:    o.withDefaults(),
+		readers: make(chan struct{}, max(1, runtime.GOMAXPROCS(0)/2)),
 		ranges:  newRangeIndex(rng),
 		streams: make(map[*Stream]struct{}),
 		rng:     rng,

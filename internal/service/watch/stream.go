@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/keelson-db/keelson/internal/base/budget"
 	"github.com/keelson-db/keelson/internal/base/notify"
 	"github.com/keelson-db/keelson/internal/service/meter"
 	"github.com/keelson-db/keelson/internal/state/mvcc"
@@ -17,6 +18,8 @@ type Stream struct {
 	// Memory limits the history that the sender holds. The owner may replace it before it calls Next, and then releases it
 	// in the end.
 	Memory Memory
+	// Tally limits the watchers. The owner may set it before it creates any; then the Hub's mutex guards it.
+	Tally *budget.Tally
 
 	hub      *Hub
 	interval time.Duration // between two progress ticks, jitter included
@@ -107,6 +110,11 @@ func (s *Stream) Create(c CreateRequest) {
 	}
 	current, _ := h.revs() // read under the mutex, so that it is not less than pos
 	id, reason := s.assignID(c, ok)
+	if reason == "" {
+		if err := s.Tally.Add(w.bytes()); err != nil {
+			reason = err.Error()
+		}
+	}
 	if reason != "" {
 		s.reply(Response{ID: NoID, Rev: current, Created: true, Canceled: true, Reason: reason})
 		return
@@ -264,6 +272,7 @@ func (s *Stream) removeWatcher(w *watcher) {
 	}
 	w.state, w.openItem = stateCanceled, nil
 	delete(s.watchers, w.id)
+	s.Tally.Remove(w.bytes())
 	s.hub.stats.Watchers--
 }
 

@@ -71,6 +71,12 @@ func newWatcher(s *Stream, c CreateRequest) (w *watcher, ok bool) {
 	return w, true
 }
 
+// watcherBytes is the memory of a watcher and its place in the range index, without its keys.
+const watcherBytes = 512
+
+// bytes estimates the memory of an idle watcher.
+func (w *watcher) bytes() int64 { return watcherBytes + int64(len(w.from)+len(w.to.key)) }
+
 // wants reports whether the watcher still needs the event and its filters let it pass.
 func (w *watcher) wants(e *mvcc.Event) bool {
 	if e.Pos.Rev < w.next {
