@@ -7,6 +7,7 @@ import (
 	"math/rand/v2"
 	"net/http"
 	"os"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -74,7 +75,7 @@ func runRound(t *testing.T, store *harness.Cluster, kv pb.KVClient) int64 {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), roundTime)
 	defer cancel()
-	kinds := append(runaway.OverGRPC(), runaway.OverHTTP()...)
+	kinds := slices.Concat(runaway.OverGRPC(), runaway.OverHTTP(), runaway.Rare())
 	var runaways errgroup.Group
 	for _, i := range rand.Perm(len(kinds))[:3] {
 		m := store.Members[rand.IntN(len(store.Members))]
