@@ -36,7 +36,9 @@ type Engine struct {
 	statsStale atomic.Bool
 
 	slowReads atomic.Int64 // see SlowReads
-	waste     atomic.Int64 // bytes since the last Settle; see countWaste
+
+	// For Settle: the bytes that countWaste has counted, and the number of flushed files.
+	waste, flushedFiles atomic.Int64
 
 	failure failure
 	stall   stall

@@ -78,6 +78,7 @@ func (e *Engine) eventListener() *pebble.EventListener {
 		FlushEnd: func(i pebble.FlushInfo) {
 			e.statsStale.Store(true)
 			if i.Err == nil {
+				e.flushedFiles.Add(int64(len(i.Output)))
 				e.flushDone(int64(i.InputBytes))
 			}
 		},

@@ -1,9 +1,14 @@
 package storage
 
 import (
+	"bytes"
 	"context"
+	"errors"
+	"slices"
 
 	"github.com/cockroachdb/pebble/v2"
+
+	"github.com/keelson-db/keelson/internal/storage/diskspace"
 )
 
 const (
@@ -11,6 +16,8 @@ const (
 	lopsided = 4
 	// minSettleBytes is the waste below which Settle does nothing (bytes).
 	minSettleBytes = 16 << 20
+	// settleFiles is after how many flushed files Settle looks for those that can leave level 0 (count).
+	settleFiles = 64
 )
 
 // countWaste counts the records that a compaction has rewritten only to merge a few new ones from level 0 with them.
@@ -34,15 +41,58 @@ func recordBytes(l pebble.LevelInfo) (sum int64) {
 	return sum
 }
 
-// Settle moves the records to the lower levels, if leaving them has already cost as much as that.
+// Settle moves files down that Pebble would leave in its way where large records outweigh the others. It is called regularly, by one
+// goroutine, and must have returned before Close is called.
+func (e *Engine) Settle(ctx context.Context) error {
+	s, ok := e.store.(*pebbleStore)
+	if !ok {
+		return nil
+	}
+	if e.flushedFiles.Load() >= settleFiles {
+		e.flushedFiles.Store(0)
+		if err := s.settleLarge(ctx); err != nil {
+			return err
+		}
+	}
+	return e.settleRecords(ctx)
+}
+
+// settleRecords moves the records to the lower levels, if leaving them has already cost as much as that.
 //
 // Pebble makes room in a level by moving down the files that overlap least, which are those of large records. So the
 // references to them collect in the level below 0, where each flush adds few and each compaction rewrites all.
-func (e *Engine) Settle(ctx context.Context) error {
+func (e *Engine) settleRecords(ctx context.Context) error {
 	size, err := e.FileBytes(Records)
 	if err != nil || e.waste.Load() < max(size, minSettleBytes) {
 		return err
 	}
 	defer e.waste.Store(0)
 	return e.Reclaim(ctx, Records)
+}
+
+// settleLarge moves the files of large records that overlap no others out of level 0, which rewrites nothing.
+//
+// Pebble leaves them there until there are 500. From then on it compacts level 0 after each flush, and rewrites them.
+func (s *pebbleStore) settleLarge(ctx context.Context) error {
+	levels, err := s.SSTables(pebble.WithKeyRangeFilter(LargeRecords.Bounds()))
+	if err != nil {
+		return err
+	}
+	all := slices.Concat(levels...)
+	for _, f := range levels[0] {
+		first, last := f.Smallest.UserKey, f.Largest.UserKey
+		overlaps := func(other pebble.SSTableInfo) bool {
+			return other.FileNum != f.FileNum && bytes.Compare(other.Smallest.UserKey, last) <= 0 && bytes.Compare(first, other.Largest.UserKey) <= 0
+		}
+		if slices.ContainsFunc(all, overlaps) {
+			continue
+		}
+		err := s.unlessFailed(func() error { return s.Compact(ctx, first, append(bytes.Clone(last), 0), false) })
+		if errors.Is(err, diskspace.ErrDeferred) {
+			return ErrDiskSpace
+		} else if err != nil {
+			return err
+		}
+	}
+	return nil
 }

@@ -1,6 +1,7 @@
 package storage
 
 import (
+	"errors"
 	"math/rand/v2"
 	"testing"
 	"testing/synctest"
@@ -56,4 +57,17 @@ func TestSettledRecordsAreNotRewritten(t *testing.T) {
 			t.Errorf("compactions wrote %d bytes with Settle, and %d without", settled, left)
 		}
 	})
+}
+
+func TestLargeRecordsLeaveLevel0Unchanged(t *testing.T) {
+	e := mustOpen(t, Options{FS: vfs.NewMem(), Dir: "db"})
+	for rev := range int64(settleFiles) {
+		err := commitBatch(e, func(b *Batch) { b.Set(AppendLargeKey(nil, rev, 0), []byte("record")) })
+		if err := errors.Join(err, e.Flush(), e.Settle(t.Context())); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if m := pebbleOf(e).Metrics(); m.Levels[0].TablesCount > 0 || m.Total().TableBytesCompacted > 0 {
+		t.Errorf("%d files are in level 0, and %d bytes were rewritten", m.Levels[0].TablesCount, m.Total().TableBytesCompacted)
+	}
 }
