@@ -57,9 +57,11 @@ type ArchiverOptions struct {
 	Machine *state.Machine
 	Cluster Cluster
 	// Turn returns how many members should rather be active than this one: 0 means that it becomes active at once.
-	Turn      func() int
-	Retention Retention
-	Logger    *slog.Logger
+	Turn func() int
+	// ReplicaLag returns the age of the oldest write that this member may lack if it is a read replica, or else 0. It may be nil.
+	ReplicaLag func() time.Duration
+	Retention  Retention
+	Logger     *slog.Logger
 }
 
 // Archiver stores a cluster's log and bases of its state.
@@ -208,7 +210,7 @@ func (a *Archiver) turnHasCome(before, s *survey) bool {
 		a.progress = s.began
 	}
 	// The writer had stored its last object up to an interval before the look that found it.
-	return a.Status().Lag() >= patience && s.began.Sub(a.progress) >= patience-interval
+	return a.health.Status().Lag() >= patience && s.began.Sub(a.progress) >= patience-interval
 }
 
 func (a *Archiver) patienceFactor() int {

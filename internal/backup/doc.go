@@ -28,6 +28,9 @@
 // harm. They store the same committed entries under names that say which, and objects are never replaced. The one with the later
 // turn stops when it sees objects of the other.
 //
+// A read replica has the first turn only while it offers to write, which it does every second while it keeps up (turns.go). One that
+// is dead, behind or without the store therefore delays no other member.
+//
 // If objects are missing, damaged or need a key that is gone, the writer continues the log where it breaks off, or stores a new base.
 // Most looks list only new objects, so it notices the loss of an older one within a minute, or within seconds if someone requests
 // the status.
@@ -46,7 +49,7 @@
 //
 // Archiver.Run looks at the store in the caller's goroutine, and starts one that reads the applied index. On the member that writes,
 // one goroutine each uploads the log, stores a base, stores heartbeats, and merges and removes objects, so that the log never
-// waits for anything else. Verifier.Run runs in the caller's goroutine.
+// waits for anything else. Verifier.Run and Archiver.RunOffers run in the caller's goroutine.
 //
 // # Limits
 //

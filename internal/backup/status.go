@@ -90,7 +90,7 @@ func newHealth(applied func() uint64) *health {
 	return &health{applied: applied, started: now, looked: now, last: sample{index, now}, floor: index, belowFloor: now}
 }
 
-// Status returns what is known about the store. It may be called at any time.
+// Status returns what is known about the store, compared with what this member has applied.
 func (h *health) Status() Status {
 	h.mu.Lock()
 	defer h.mu.Unlock()

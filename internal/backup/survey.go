@@ -56,12 +56,15 @@ func (a *Archiver) lookDue() bool {
 	case s == nil || s.history != a.history || time.Since(s.began) >= lookInterval || a.listAllDue(s):
 		return true
 	}
-	return a.writer == nil && a.Status().Lag() >= lookLag
+	return a.writer == nil && a.health.Status().Lag() >= lookLag
 }
 
 // listAllDue reports whether the next look has to list all objects.
 func (a *Archiver) listAllDue(s *survey) bool {
 	age := time.Since(s.seen)
+	if a.replicaLag() > maxReplicaLag && age >= MaxHeartbeatPause {
+		return true // only the heartbeats tell it whether the backup of an idle cluster goes on
+	}
 	return age >= lookAllInterval || age >= lookInterval && (a.asked.Load() || !s.whole())
 }
 

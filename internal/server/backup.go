@@ -1,14 +1,15 @@
 package server
 
 import (
-	"cmp"
 	"context"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/keelson-db/keelson/internal/backup"
 	"github.com/keelson-db/keelson/internal/base/metrics"
 	"github.com/keelson-db/keelson/internal/pb/keelsonpb"
+	"github.com/keelson-db/keelson/internal/raft/peer"
 	"github.com/keelson-db/keelson/internal/state/membership"
 )
 
@@ -16,12 +17,18 @@ import (
 // stopped first.
 const lastUploadTimeout = 5 * time.Second
 
-// newArchivers returns one Archiver for each store of the continuous backup.
-func (s *Server) newArchivers() (all []*backup.Archiver) {
+// newArchivers returns one Archiver for each store of the continuous backup, and the members' turns by the name of the store.
+func (s *Server) newArchivers() (all []*backup.Archiver, byStore map[string]*backup.Turns) {
+	members, byStore := s.data.machine.Members(), map[string]*backup.Turns{}
 	for _, store := range s.config.Backups {
+		turns := new(backup.Turns)
+		byStore[store.String()] = turns
 		a := backup.NewArchiver(backup.ArchiverOptions{
-			Store: store, Log: s.backend.entries(), Machine: s.data.machine, Cluster: s.replica, Turn: s.archiverTurn,
-			Retention: s.config.BackupRetention, Logger: s.log,
+			Store: store, Log: s.backend.entries(), Machine: s.data.machine, Cluster: s.replica, Retention: s.config.BackupRetention, Logger: s.log,
+			Turn: func() int {
+				return turns.Of(members.LocalID(), membership.ID(s.replica.Status().Leader), members.List())
+			},
+			ReplicaLag: func() time.Duration { return time.Duration(s.cluster.replicaStatus().GetLagMs()) * time.Millisecond },
 		})
 		s.metrics.AddBackup(store.String(), func() metrics.Backup {
 			st := a.Status()
@@ -32,7 +39,43 @@ func (s *Server) newArchivers() (all []*backup.Archiver) {
 		})
 		all = append(all, a)
 	}
-	return all
+	return all, byStore
+}
+
+// offerBackups makes a read replica offer the other members to write the continuous backup, until the context is done.
+func (s *Server) offerBackups(ctx context.Context) error {
+	members := s.data.machine.Members()
+	if s.cluster == nil || !members.LocalIsReplica() {
+		return nil
+	}
+	var stores sync.WaitGroup
+	for i, a := range s.jobs.archivers {
+		store := s.config.Backups[i].String()
+		stores.Go(func() {
+			a.RunOffers(ctx, s.jobs.backupTurns[store], members.LocalID(), func(ctx context.Context) { s.announceOffer(ctx, store) })
+		})
+	}
+	stores.Wait()
+	return nil
+}
+
+// announceOffer tells all other members that this one offers to write to a store. One that misses it writes too, which does no harm.
+func (s *Server) announceOffer(ctx context.Context, store string) {
+	members := s.data.machine.Members()
+	var requests sync.WaitGroup
+	for _, m := range members.List() {
+		if m.ID != members.LocalID() {
+			requests.Go(func() { _, _ = s.cluster.mesh.Request(ctx, uint64(m.ID), peer.RequestOfferBackup, []byte(store)) })
+		}
+	}
+	requests.Wait()
+}
+
+// acceptOffer records the offer of a read replica to write to a store, if this member uses that store.
+func (s *Server) acceptOffer(replica uint64, store string) {
+	if turns := s.jobs.backupTurns[store]; turns != nil {
+		turns.Offer(membership.ID(replica))
+	}
 }
 
 // awaitBackups waits until all stores of the continuous backup have the entry at an index, because this may be the last member that runs.
@@ -74,27 +117,4 @@ func errorText(err error) string {
 		return ""
 	}
 	return strings.Join(strings.Fields(strings.ToValidUTF8(err.Error(), "?")), " ")
-}
-
-// archiverTurn returns how many members should rather write the continuous backup than this one. Followers come first in the
-// order of their IDs, then the leader, then learners.
-func (s *Server) archiverTurn() (turn int) {
-	members, self := s.data.machine.Members(), s.data.machine.Members().LocalID()
-	leader := membership.ID(s.replica.Status().Leader)
-	rank := func(m membership.Member) int {
-		switch {
-		case m.Learner:
-			return 2
-		case m.ID == leader:
-			return 1
-		}
-		return 0
-	}
-	own, _ := members.Get(self)
-	for _, m := range members.List() {
-		if cmp.Or(cmp.Compare(rank(m), rank(own)), cmp.Compare(m.ID, self)) < 0 {
-			turn++
-		}
-	}
-	return turn
 }

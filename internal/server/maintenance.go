@@ -20,6 +20,7 @@ type maintenanceJobs struct {
 	consistencyChecker *maintenance.ConsistencyChecker
 	memoryReleaser     *maintenance.MemoryReleaser
 	archivers          []*backup.Archiver
+	backupTurns        map[string]*backup.Turns // by the name of the store
 	backupVerifier     *backup.Verifier
 }
 
@@ -36,7 +37,7 @@ func (s *Server) newMaintenanceJobs() maintenanceJobs {
 	})
 	gc := maintenance.NewRevisionGC(m.KV(), s.metrics.MVCC, s.log)
 	lowSpace := func() bool { return quota.LowSpace() || s.env.space.Level() >= diskspace.Short }
-	archivers := s.newArchivers()
+	archivers, turns := s.newArchivers()
 	var peers maintenance.PeerHasher
 	if s.cluster != nil {
 		peers = s.cluster
@@ -54,7 +55,7 @@ func (s *Server) newMaintenanceJobs() maintenanceJobs {
 		levelUpgrader: maintenance.NewFeatureLevelUpgrader(maintenance.FeatureLevelUpgraderOptions{
 			Machine: m, Proposer: s.replica, Leadership: s.leadership(), Logger: s.log,
 		}),
-		archivers: archivers,
+		archivers: archivers, backupTurns: turns,
 		backupVerifier: backup.NewVerifier(backup.VerifierOptions{
 			Interval: c.BackupVerify, Archivers: archivers, FS: s.env.FS, Dir: s.data.dir().File(datadir.BackupVerifyDir),
 			DataBytes: func() int64 { return s.data.engine.Stats().DiskBytes }, Logger: s.log,

@@ -34,6 +34,9 @@ func (a *peerService) HandleRequest(ctx context.Context, from uint64, kind peer.
 		return json.Marshal(a.s.ownStatus())
 	case peer.RequestPinLog:
 		return nil, a.s.cluster.pinLog(body)
+	case peer.RequestOfferBackup:
+		a.s.acceptOffer(from, string(body))
+		return nil, nil
 	case peer.RequestSelfReport, peer.RequestLoad:
 		return a.s.answerConsole(kind, body)
 	}

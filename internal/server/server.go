@@ -407,7 +407,7 @@ func (s *Server) engineGoroutines(ctx context.Context) []func() error {
 	}
 	return append(all, []func() error{
 		bind(s.hub.Run), bind(s.lessor.Run), bind(s.services.Run), bind(s.pauses.Run),
-		bind(s.budget.Run), bind(s.watchIndexSize),
+		bind(s.budget.Run), bind(s.watchIndexSize), bind(s.offerBackups),
 		bind(s.env.space.Run), bind(s.jobs.reclaimer.Run), bind(s.jobs.reclaimer.RunLimit),
 		bind(s.jobs.revisionGC.Run), bind(s.jobs.quota.Run), bind(s.jobs.compactor.Run),
 		bind(s.jobs.checksumVerifier.Run), bind(s.jobs.levelUpgrader.Run), bind(s.newPurger().Run),

@@ -17,15 +17,16 @@ type RequestKind uint16
 
 // The requests of this release, with the sizes of the fields in request and response (bytes).
 const (
-	RequestRenew          RequestKind = 1 // lease (8); response: time to live in seconds (8)
-	RequestTimeToLive     RequestKind = 2 // lease (8); response: remaining seconds (8), granted seconds (8), whether the lease exists (1)
-	RequestPromote        RequestKind = 3 // member (8); empty response
-	RequestReportTransfer RequestKind = 4 // log index (8); empty response
-	RequestStatus         RequestKind = 6 // empty; response: the state of the member in JSON
-	RequestSelfReport     RequestKind = 7 // empty; response: a doctor.SelfReport
-	RequestLoad           RequestKind = 8 // a TopRequest in JSON; response: a TopResponse in JSON
-	RequestPinLog         RequestKind = 9 // log index (8) after which a read replica needs the log; empty response
-	requestDial           RequestKind = 5 // empty request and response: the receiver dials the sender, which then sends HTTP requests on that connection
+	RequestRenew          RequestKind = 1  // lease (8); response: time to live in seconds (8)
+	RequestTimeToLive     RequestKind = 2  // lease (8); response: remaining seconds (8), granted seconds (8), whether the lease exists (1)
+	RequestPromote        RequestKind = 3  // member (8); empty response
+	RequestReportTransfer RequestKind = 4  // log index (8); empty response
+	RequestStatus         RequestKind = 6  // empty; response: the state of the member in JSON
+	RequestSelfReport     RequestKind = 7  // empty; response: a doctor.SelfReport
+	RequestLoad           RequestKind = 8  // a TopRequest in JSON; response: a TopResponse in JSON
+	RequestPinLog         RequestKind = 9  // log index (8) after which a read replica needs the log; empty response
+	RequestOfferBackup    RequestKind = 10 // name of a store in which the sender, a read replica, offers to write the backup; empty response
+	requestDial           RequestKind = 5  // empty request and response: the receiver dials the sender, which then sends HTTP requests on that connection
 )
 
 const (
