@@ -8,8 +8,6 @@ import (
 
 	"github.com/spf13/cobra"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
-	"go.etcd.io/etcd/client/v3/snapshot"
-	"go.uber.org/zap"
 
 	"github.com/keelson-db/keelson/internal/base/ctxtime"
 	"github.com/keelson-db/keelson/internal/cli/cmdline"
@@ -30,18 +28,20 @@ func backupNowCommand() *cobra.Command {
 		Short: "Wait until everything is in the continuous backup, or save a copy to a file",
 		Long: "Wait until everything that was written before this command is in all stores of the cluster's continuous backup,\n" +
 			"for example before a dangerous change. With a file, save a copy of the state into it instead, as \"etcdctl snapshot\n" +
-			"save\" does; \"keelson restore FILE\" restores it. Neither stops or slows the cluster.",
+			"save\" does; \"keelson restore FILE\" restores it. Neither stops or slows the cluster.\n\n" +
+			"The copy comes from a read replica that keeps up, unless --endpoints names a single member. If no member can confirm\n" +
+			"that it has all acknowledged writes, the file is saved and the command fails.",
 		Example: "  keelson backup now\n" +
 			"  keelson backup now before-upgrade.db",
 		Args: cmdline.ArgumentCount(0, 1),
 	}
 	cmdline.DurationVar(c.Flags(), &wait, "wait", defaultBackupWait, "how long to wait")
 	return cmdline.ClientCommand(c, func(ctx context.Context, x *cmdline.Connection, args []string) error {
-		if err := useOneEndpoint(ctx, x); err != nil {
-			return err
-		}
 		if len(args) == 1 {
 			return saveSnapshot(ctx, x, args[0])
+		}
+		if err := useOneEndpoint(ctx, x); err != nil {
+			return err
 		}
 		return awaitBackup(ctx, x, wait)
 	})
@@ -98,17 +98,4 @@ func awaitBackup(ctx context.Context, x *cmdline.Connection, wait time.Duration)
 			return context.Cause(ctx)
 		}
 	}
-}
-
-func saveSnapshot(ctx context.Context, x *cmdline.Connection, file string) error {
-	config, err := x.Config(x.Endpoints)
-	if err != nil {
-		return err
-	}
-	if _, err := snapshot.SaveWithVersion(ctx, zap.NewNop(), config, file); err != nil {
-		return fmt.Errorf("save a copy of the state: %w", err)
-	}
-	return x.Out.Result(fmt.Sprintf("Saved the state of the cluster to %s. Restore it with: %s restore %s", file, cmdline.ProductName, file), struct {
-		File string `json:"file"`
-	}{file})
 }

@@ -45,6 +45,8 @@ type Connection struct {
 	Secure    SecurityFlags
 	// Diagnostic is set for a command that only examines members. It needs no quorum, not even to log in.
 	Diagnostic bool
+	// DefaultEndpoint is set if no flag, variable or context names an endpoint.
+	DefaultEndpoint bool
 
 	Client *clientv3.Client
 	Out    *Printer
@@ -117,7 +119,7 @@ func (x *Connection) ApplyDefaults(c *cobra.Command) error {
 		return err
 	}
 	if len(x.Endpoints) == 0 && !c.Flags().Changed("endpoints") {
-		x.Endpoints = []string{defaultEndpoint}
+		x.Endpoints, x.DefaultEndpoint = []string{defaultEndpoint}, true
 	}
 	if len(x.Endpoints) == 0 {
 		return UsageErrorf("--endpoints is empty: give at least one HOST:PORT")

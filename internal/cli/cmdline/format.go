@@ -27,11 +27,23 @@ func Printable(key []byte) string {
 // Table returns a writer that aligns columns separated by tabs.
 func Table(b *strings.Builder) *tabwriter.Writer { return tabwriter.NewWriter(b, 0, 0, 2, ' ', 0) }
 
+// MemberKind names the kind of a member.
+func MemberKind(learner, replica bool) string {
+	switch {
+	case replica:
+		return "replica"
+	case learner:
+		return "learner"
+	}
+	return "voter"
+}
+
 // JSONMember is a member of a cluster in JSON output.
 type JSONMember struct {
 	ID         string   `json:"id"`
 	Name       string   `json:"name,omitempty"`
 	Learner    bool     `json:"learner,omitempty"`
+	Replica    bool     `json:"read_replica,omitempty"`
 	Version    string   `json:"keelson_version,omitempty"`
 	PeerURLs   []string `json:"peer_urls,omitempty"`
 	ClientURLs []string `json:"client_urls,omitempty"`
@@ -67,7 +79,7 @@ func HumanBytes(n int64) string { return units.FormatSize(n) }
 // MembershipToJSON converts members that were read from files.
 func MembershipToJSON(list []membership.Member) (out []JSONMember) {
 	for _, m := range list {
-		out = append(out, JSONMember{ID: Hex(uint64(m.ID)), Name: m.Name, Learner: m.Learner, PeerURLs: m.PeerURLs, ClientURLs: m.ClientURLs})
+		out = append(out, JSONMember{ID: Hex(uint64(m.ID)), Name: m.Name, Learner: m.Learner, Replica: m.Replica, PeerURLs: m.PeerURLs, ClientURLs: m.ClientURLs})
 	}
 	return out
 }
