@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"math"
 	"path/filepath"
 	"slices"
 	"time"
@@ -13,11 +14,15 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/keelson-db/keelson/internal/cli/cmdline"
+	"github.com/keelson-db/keelson/internal/pb/keelsonpb"
 	"github.com/keelson-db/keelson/internal/raft/quorumloss"
 	"github.com/keelson-db/keelson/internal/state/membership"
 	"github.com/keelson-db/keelson/internal/state/mvcc"
 	"github.com/keelson-db/keelson/internal/storage"
 )
+
+// maxBump is the highest --bump-revision. It leaves room for the revisions before and after it.
+const maxBump = math.MaxInt64 / 4
 
 // recoverer holds the flags and the environment of "keelson recover".
 type recoverer struct {
@@ -27,6 +32,7 @@ type recoverer struct {
 	backupDir string
 	yes       bool
 	noBackup  bool
+	bump      *int64 // nil unless --bump-revision is given
 
 	fs vfs.FS
 }
@@ -41,7 +47,9 @@ func recoverCommand() *cobra.Command {
 			"The command reads the data directories of stopped members and asks running ones, and shows which\n" +
 			"member has the most up-to-date log and which writes may be lost. It changes nothing until you\n" +
 			"confirm. Name all data directories and all running members that you can reach: the command can\n" +
-			"only compare what it is given.",
+			"only compare what it is given.\n\n" +
+			"The member may be a read replica. The revision is then raised, so that clients which have seen\n" +
+			"newer writes start over.",
 		Example: "  keelson recover --data-dir /var/lib/keelson/n1.keelson\n" +
 			"  keelson recover --data-dir n1.keelson --data-dir copied-from-n2.keelson --endpoints http://10.0.0.3:2379",
 		Args: cmdline.ArgumentCount(0, 0),
@@ -54,7 +62,12 @@ func recoverCommand() *cobra.Command {
 	f.BoolVar(&r.yes, "yes", false, "do not ask for confirmation")
 	f.StringVar(&r.backupDir, "backup-dir", "", "directory for a backup of the data directory before it is changed (default next to it)")
 	f.BoolVar(&r.noBackup, "no-backup", false, "do not make a backup")
+	bump := f.Int64("bump-revision", 0, "add this number to the revision and mark all earlier ones as compacted, which ends old watches "+
+		"(default 1000000000 for a read replica that may lack writes, otherwise 0)")
 	c.RunE = func(c *cobra.Command, _ []string) error {
+		if f.Changed("bump-revision") {
+			r.bump = bump
+		}
 		if err := r.parseFlags(c); err != nil {
 			return err
 		}
@@ -75,6 +88,8 @@ func (r *recoverer) parseFlags(c *cobra.Command) error {
 		return cmdline.UsageErrorf("give the data directories of stopped members with --data-dir, and the addresses of running ones with --endpoints")
 	case r.noBackup && r.backupDir != "":
 		return cmdline.UsageErrorf("--no-backup and --backup-dir exclude each other")
+	case r.bump != nil && (*r.bump < 0 || *r.bump > maxBump):
+		return cmdline.UsageErrorf("--bump-revision %d is out of range: give a number from 0 to %d", *r.bump, int64(maxBump))
 	}
 	var err error
 	if r.fs, err = cmdline.EncryptedDisk(c, r.fs); err != nil {
@@ -139,10 +154,12 @@ func memberStatus(ctx context.Context, x *cmdline.Connection, endpoint string) *
 	list, err := alone.Members(ctx, true)
 	f.Problem = alone.Explain(err)
 	for _, m := range list {
-		one := membership.Member{ID: membership.ID(m.ID), Name: m.Name, PeerURLs: m.PeerURLs, ClientURLs: m.ClientURLs, Learner: m.IsLearner}
+		one := membership.Member{
+			ID: membership.ID(m.ID), Name: m.Name, PeerURLs: m.PeerURLs, ClientURLs: m.ClientURLs, Learner: m.IsLearner, Replica: keelsonpb.IsReplica(m),
+		}
 		f.Members = append(f.Members, one)
 		if one.ID == f.ID {
-			f.Name = m.Name
+			f.Name, f.Replica = m.Name, one.Replica
 		}
 	}
 	return f
@@ -163,6 +180,11 @@ func (r *recoverer) choose(s *recoverySurvey) error {
 		s.cluster, s.chosen = s.clusters[0], s.clusters[0].Found[0]
 	}
 	s.assessment = s.cluster.Assess(s.chosen)
+	if r.bump != nil {
+		s.bump = mvcc.Rev(*r.bump)
+	} else if s.chosen.Replica && !s.assessment.Safe {
+		s.bump = quorumloss.DefaultBump
+	}
 	return r.checkChosen(s)
 }
 
@@ -240,7 +262,7 @@ func (r *recoverer) recoverCluster(s *recoverySurvey) error {
 		}
 	}
 	var err error
-	if done.removed, err = quorumloss.Recover(p, s.chosen, slog.New(slog.DiscardHandler)); err != nil {
+	if done.Recovered, err = quorumloss.Recover(p, s.chosen, s.bump, slog.New(slog.DiscardHandler)); err != nil {
 		return err
 	}
 	return printRecovered(r.conn.Out, &done)

@@ -20,13 +20,14 @@ type jsonMemberStatus struct {
 	Applied   uint64     `json:"applied,omitempty"`
 	Revision  int64      `json:"revision,omitempty"`
 	Written   *time.Time `json:"written,omitempty"`
+	LastWrite time.Time  `json:"last_write,omitzero"`
 }
 
 func statusToJSON(list []*quorumloss.MemberStatus) (out []jsonMemberStatus) {
 	for _, f := range list {
 		one := jsonMemberStatus{
 			Source: f.Source, Running: f.Running, ID: cmdline.Hex(uint64(f.ID)), Name: f.Name, LastIndex: f.Last.Index, LastTerm: f.Last.Term,
-			Committed: f.Commit, Applied: f.Applied, Revision: int64(f.Revision),
+			Committed: f.Commit, Applied: f.Applied, Revision: int64(f.Revision), LastWrite: f.LastWrite,
 		}
 		if f.Problem != nil {
 			one.Problem = f.Problem.Error()
@@ -56,6 +57,7 @@ type jsonAssessment struct {
 	Unknown   []cmdline.JSONMember `json:"unknown_voters,omitempty"`
 	Voters    int                  `json:"voters"`
 	Quorum    int                  `json:"quorum"`
+	Bump      int64                `json:"bump_revision,omitempty"`
 }
 
 type jsonCluster struct {
@@ -77,7 +79,7 @@ func printSurveyJSON(p *cmdline.Printer, s *recoverySurvey) error {
 		v := s.assessment
 		out.Chosen = &jsonAssessment{
 			Source: s.chosen.Source, ID: cmdline.Hex(uint64(s.chosen.ID)), Safe: v.Safe, Uncertain: v.Uncommitted,
-			Unknown: cmdline.MembershipToJSON(v.Unknown), Voters: v.Voters, Quorum: v.Quorum,
+			Unknown: cmdline.MembershipToJSON(v.Unknown), Voters: v.Voters, Quorum: v.Quorum, Bump: int64(s.bump),
 		}
 		for _, l := range v.Losses {
 			out.Chosen.Lost = append(out.Chosen.Lost, jsonLoss{Of: cmdline.Hex(uint64(l.Member.ID)), Entries: l.Entries})
@@ -88,10 +90,12 @@ func printSurveyJSON(p *cmdline.Printer, s *recoverySurvey) error {
 
 func printRecoveredJSON(p *cmdline.Printer, r *recoveryResult) error {
 	return p.JSON(struct {
-		Rebuilt string               `json:"rebuilt"`
-		ID      string               `json:"id"`
-		Cluster string               `json:"cluster_id"`
-		Removed []cmdline.JSONMember `json:"removed,omitempty"`
-		Backup  string               `json:"backup,omitempty"`
-	}{r.place.Path, cmdline.Hex(uint64(r.chosen.ID)), cmdline.Hex(r.chosen.Cluster), cmdline.MembershipToJSON(r.removed), r.backup})
+		Rebuilt  string               `json:"rebuilt"`
+		ID       string               `json:"id"`
+		Cluster  string               `json:"cluster_id"`
+		Removed  []cmdline.JSONMember `json:"removed,omitempty"`
+		Backup   string               `json:"backup,omitempty"`
+		Last     int64                `json:"last_revision"`
+		Revision int64                `json:"revision"`
+	}{r.place.Path, cmdline.Hex(uint64(r.chosen.ID)), cmdline.Hex(r.chosen.Cluster), cmdline.MembershipToJSON(r.Removed), r.backup, int64(r.LastRevision), int64(r.Revision)})
 }

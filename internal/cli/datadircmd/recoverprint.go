@@ -8,6 +8,7 @@ import (
 	"github.com/keelson-db/keelson/internal/cli/cmdline"
 	"github.com/keelson-db/keelson/internal/raft/quorumloss"
 	"github.com/keelson-db/keelson/internal/state/membership"
+	"github.com/keelson-db/keelson/internal/state/mvcc"
 )
 
 // recoverySurvey is what a recovery has found, and which member it would use.
@@ -19,24 +20,22 @@ type recoverySurvey struct {
 	cluster    *quorumloss.Cluster
 	chosen     *quorumloss.MemberStatus // nil if there is none
 	assessment quorumloss.Assessment
+	bump       mvcc.Rev // how far the revision would be raised
 }
 
 // recoveryResult is the result of a recovery.
 type recoveryResult struct {
-	chosen  *quorumloss.MemberStatus
-	place   quorumloss.DataDir
-	removed []membership.Member
-	backup  string // empty without a backup
+	quorumloss.Recovered
+	chosen *quorumloss.MemberStatus
+	place  quorumloss.DataDir
+	backup string // empty without a backup
 }
 
 func statusKind(f *quorumloss.MemberStatus) string {
-	switch {
-	case f.Removed:
+	if f.Removed {
 		return "removed"
-	case f.Learner:
-		return "learner"
 	}
-	return "voter"
+	return cmdline.MemberKind(f.Learner, f.Replica)
 }
 
 func printSurvey(p *cmdline.Printer, s *recoverySurvey) error {
@@ -62,11 +61,7 @@ func printSurvey(p *cmdline.Printer, s *recoverySurvey) error {
 			fmt.Fprintf(t, "  %s\t%x\t%s\t%s\t%d\t%d\t%d\t%s\t%s\n", f.Label(), uint64(f.ID), statusKind(f), last, f.Commit, f.Applied, f.Revision, written, f.Source)
 		}
 		for _, m := range c.Missing {
-			kind := "voter"
-			if m.Learner {
-				kind = "learner"
-			}
-			fmt.Fprintf(t, "  %s\t%x\t%s\tunknown\t-\t-\t-\t-\tnot found\n", m.Label(), uint64(m.ID), kind)
+			fmt.Fprintf(t, "  %s\t%x\t%s\tunknown\t-\t-\t-\t-\tnot found\n", m.Label(), uint64(m.ID), cmdline.MemberKind(m.Learner, m.Replica))
 		}
 		_ = t.Flush() // writing to memory does not fail
 		for _, f := range c.Found {
@@ -115,6 +110,18 @@ func consequences(s *recoverySurvey) []string {
 	if v.Uncommitted > 0 {
 		add("its last %d entries may not have been acknowledged; they will be applied", v.Uncommitted)
 	}
+	if !v.Safe && !f.LastWrite.IsZero() {
+		add("its last write is from %s, %v ago: everything that was written after it is missing",
+			f.LastWrite.Local().Format(time.DateTime), s.now.Sub(f.LastWrite).Truncate(time.Second))
+	}
+	if f.Replica && !v.Safe {
+		add("a read replica cannot tell lost voters from a broken link: if they still run, there will be two clusters")
+	}
+	if s.bump > 0 {
+		add("the revision will be raised by %d and all earlier ones marked as compacted, so that watchers start over", s.bump)
+	} else if !v.Safe {
+		add("revisions of lost writes will be used again; --bump-revision %d makes clients that keep running start over", quorumloss.DefaultBump)
+	}
 	return lines
 }
 
@@ -130,14 +137,21 @@ func printRecovered(p *cmdline.Printer, r *recoveryResult) error {
 		}
 	}
 	fmt.Fprintf(&b, "\nDone. %s is the only member of cluster %x.\n", self.Label(), self.Cluster)
+	if r.Revision != r.LastRevision {
+		fmt.Fprintf(&b, "It has the writes up to revision %d, and goes on from revision %d.\n", r.LastRevision, r.Revision)
+	}
 	if r.backup != "" {
 		fmt.Fprintf(&b, "A backup of its directory is in %s.\n", r.backup)
 	}
 	b.WriteString("Next steps:\n")
-	if len(r.removed) > 0 {
-		fmt.Fprintf(&b, "  - move the old data directories of %s aside, and never start a server on them again\n", membership.Labels(r.removed))
+	if len(r.Removed) > 0 {
+		fmt.Fprintf(&b, "  - move the old data directories of %s aside, and never start a server on them again\n", membership.Labels(r.Removed))
 	}
-	fmt.Fprintf(&b, "  - start %s with its usual flags: keelson --name %s --data-dir %s", self.Label(), self.Label(), r.place.Path)
+	flags := "its usual flags"
+	if self.Replica {
+		flags += ", without \"join\" and --read-replica"
+	}
+	fmt.Fprintf(&b, "  - start %s with %s: keelson --name %s --data-dir %s", self.Label(), flags, self.Label(), r.place.Path)
 	if r.place.WALDir != "" {
 		fmt.Fprintf(&b, " --wal-dir %s", r.place.WALDir)
 	}

@@ -24,41 +24,55 @@ var (
 // DataDir locates the data of a stopped member, in either layout.
 type DataDir = datadir.Dir
 
-// Recover makes the member whose directory Inspect has read the only member of its cluster. The change is
-// durable when Recover returns, and it may be repeated after a crash. It returns the members that were
-// removed.
-func Recover(d DataDir, inspected *MemberStatus, logger *slog.Logger) (removed []membership.Member, err error) {
-	removed, err = recoverMember(d, inspected, logger)
-	if err != nil {
-		return nil, fmt.Errorf("recover the cluster from %s: %w", d.Path, err)
-	}
-	return removed, nil
+// Recovered is the result of Recover.
+type Recovered struct {
+	Removed []membership.Member
+	// LastRevision is that of the last write, and Revision the one from which the cluster goes on.
+	LastRevision, Revision mvcc.Rev
 }
 
-func recoverMember(d DataDir, inspected *MemberStatus, logger *slog.Logger) (removed []membership.Member, err error) {
+// Recover makes the member whose directory Inspect has read the only member of its cluster. If bump is not 0, it then raises the
+// revision by that much and marks all earlier ones as compacted, so that clients which have seen lost writes start over. The change
+// is durable when Recover returns. After a crash it must be repeated, because the revision may not be raised yet.
+func Recover(d DataDir, inspected *MemberStatus, bump mvcc.Rev, logger *slog.Logger) (Recovered, error) {
+	r, err := recoverMember(d, inspected, bump, logger)
+	if err != nil {
+		return Recovered{}, fmt.Errorf("recover the cluster from %s: %w", d.Path, err)
+	}
+	return r, nil
+}
+
+func recoverMember(d DataDir, inspected *MemberStatus, bump mvcc.Rev, logger *slog.Logger) (r Recovered, err error) {
 	// Read the directory again: it was not locked since the first Inspect.
 	if now := Inspect(d); now.Problem != nil {
-		return nil, now.Problem
+		return r, now.Problem
 	} else if !now.sameData(inspected) {
-		return nil, ErrChanged
+		return r, ErrChanged
 	}
 	if d, err = locate(d); err != nil {
-		return nil, err
+		return r, err
 	}
 	l, err := raftlog.Open(raftlog.Options{FS: d.FS, Dir: d.LogDir(), Logger: logger})
 	if err != nil {
-		return nil, err
+		return r, err
 	}
 	defer func() { err = errors.Join(err, l.Close()) }()
 	e, err := storage.Open(storage.Options{FS: d.FS, Dir: d.StateDir(), Logger: logger})
 	if err != nil {
-		return nil, err
+		return r, err
 	}
 	// Closing flushes the state. If that fails, the log still has everything.
 	defer func() { err = errors.Join(err, e.Close()) }()
 	m, err := state.Open(e, mvcc.Options{})
 	if err != nil {
-		return nil, err
+		return r, err
 	}
-	return ForceNewCluster(e, l, m)
+	if r.Removed, err = ForceNewCluster(e, l, m); err != nil {
+		return r, err
+	}
+	r.LastRevision = m.KV().Stats().Rev
+	if r.Revision = r.LastRevision + bump; bump == 0 {
+		return r, nil
+	}
+	return r, raiseRevision(e, r.Revision)
 }

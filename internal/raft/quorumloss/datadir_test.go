@@ -101,7 +101,7 @@ func TestInspectReportsProblems(t *testing.T) {
 			if name == "a copy waits" && s.Commit != 61 {
 				t.Errorf("a copy that waits has entry 61 at its end, and the member is told to know of %d", s.Commit)
 			}
-			if _, err := Recover(d, s, discardLogger()); err == nil {
+			if _, err := Recover(d, s, 0, discardLogger()); err == nil {
 				t.Error("it was rebuilt")
 			}
 		})
@@ -135,13 +135,13 @@ func TestCopyDataDirEqualsOriginal(t *testing.T) {
 			if err := CopyDataDir(d, "b", storage.DiskReserve); err == nil {
 				t.Error("a backup was made over another one")
 			}
-			_, err := Recover(d, before, discardLogger())
+			_, err := Recover(d, before, 0, discardLogger())
 			must(t, err)
 			copied := DataDir{FS: fs, Path: "b"}
 			if got := Inspect(copied); !got.sameData(before) || got.Problem != nil {
 				t.Fatalf("it was %+v and the copy is %+v", before, got)
 			}
-			_, err = Recover(copied, Inspect(copied), discardLogger())
+			_, err = Recover(copied, Inspect(copied), 0, discardLogger())
 			must(t, err)
 			if got, err := runMember(t, copied); err != nil || got != "cluster c1, member 1, 1 keys, revision 31, voter 1, voters [1], learners [], removed [2 3]" {
 				t.Errorf("the copy holds %s, %v", got, err)

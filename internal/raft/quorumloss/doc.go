@@ -3,7 +3,7 @@
 // Inspect reads a member's data directory without changing it. GroupByCluster groups the members that were found by
 // cluster and sorts them by how complete their logs are; Cluster.Assess computes what a recovery from one of them would
 // lose. Recover makes the member of a directory the only one of its cluster, and ForceNewCluster does the same with an
-// open member. CopyDataDir copies a data directory first.
+// open member, without raising the revision. CopyDataDir copies a data directory first.
 //
 // # Goroutines
 //

@@ -20,7 +20,7 @@ func TestRecoverWithDiskFaults(t *testing.T) {
 		Disk: disk,
 		Run: func(disk vfs.FS) error {
 			d := DataDir{FS: disk, Path: "d"}
-			_, err := Recover(d, Inspect(d), discardLogger())
+			_, err := Recover(d, Inspect(d), 0, discardLogger())
 			return err
 		},
 		Check: func(disk *vfs.MemFS, err error) error {

@@ -75,18 +75,18 @@ func TestRecoveredMemberServesAllLogEntries(t *testing.T) {
 			fs := vfs.NewMem()
 			d := s.dir.create(t, fs, "d")
 			before := Inspect(d)
-			removed, err := Recover(d, before, discardLogger())
+			r, err := Recover(d, before, 0, discardLogger())
 			if err != nil {
 				t.Fatal(err)
 			}
-			if !strings.Contains(name, "for certain") && len(removed)+1 != len(before.Members) {
-				t.Errorf("removed %v of %v", removed, before.Members)
+			if !strings.Contains(name, "for certain") && len(r.Removed)+1 != len(before.Members) {
+				t.Errorf("removed %v of %v", r.Removed, before.Members)
 			}
 			once := Inspect(d)
 			if once.Last.Index > before.Last.Index && once.Last.Term <= before.Last.Term {
 				t.Errorf("its own entries have term %d, and a leader's had term %d", once.Last.Term, before.Last.Term)
 			}
-			if again, err := Recover(d, once, discardLogger()); err != nil || len(again) > 0 {
+			if again, err := Recover(d, once, 0, discardLogger()); err != nil || len(again.Removed) > 0 {
 				t.Fatalf("once more it removes %v: %v", again, err)
 			}
 			if twice := Inspect(d); twice.Last != once.Last || twice.Commit != once.Commit || once.Commit != once.Last.Index || once.Applied != once.Commit {
@@ -141,7 +141,7 @@ func crashDuringRecovery(t *testing.T, d dirFixture, want string) map[string]int
 	p := d.create(t, fs, "d")
 	before := Inspect(p)
 	begun = true
-	if _, err := Recover(p, before, discardLogger()); err != nil {
+	if _, err := Recover(p, before, 0, discardLogger()); err != nil {
 		t.Fatal(err)
 	}
 	mu.Lock()
@@ -163,7 +163,7 @@ func oldOrNew(t *testing.T, d dirFixture, p DataDir, want string, start bool) (w
 		if s.Last != (state.Position{Index: uint64(len(d.entries)) + 1, Term: d.entries[len(d.entries)-1].term}) || s.Commit > max(uint64(d.commit), uint64(d.applied))+1 {
 			return "", fmt.Errorf("a crash left neither the old nor the new: %+v", s)
 		}
-		if _, err := Recover(p, s, discardLogger()); err != nil {
+		if _, err := Recover(p, s, 0, discardLogger()); err != nil {
 			return "", fmt.Errorf("a second try: %w", err)
 		}
 	}
@@ -185,7 +185,7 @@ func TestRecoverRefusesUnusableMembers(t *testing.T) {
 	if !s.Removed {
 		t.Errorf("a removed member is shown as %+v", s)
 	}
-	if _, err := Recover(gone, s, discardLogger()); !errors.Is(err, ErrRemoved) {
+	if _, err := Recover(gone, s, 0, discardLogger()); !errors.Is(err, ErrRemoved) {
 		t.Errorf("a removed member: %v", err)
 	}
 	if got := Inspect(gone); !got.sameData(s) {
@@ -197,14 +197,14 @@ func TestRecoverRefusesUnusableMembers(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := Recover(busy, s, discardLogger()); err == nil || !strings.Contains(err.Error(), "stop the member") {
+	if _, err := Recover(busy, s, 0, discardLogger()); err == nil || !strings.Contains(err.Error(), "stop the member") {
 		t.Errorf("a member that runs: %v", err)
 	}
 	appendTo(t, l, []*raftpb.Entry{putEntries(2, "x")[0].encode(t, 3)}, nil)
 	if err := l.Close(); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := Recover(busy, s, discardLogger()); !errors.Is(err, ErrChanged) {
+	if _, err := Recover(busy, s, 0, discardLogger()); !errors.Is(err, ErrChanged) {
 		t.Errorf("a member that ran meanwhile: %v", err)
 	}
 }

@@ -28,17 +28,19 @@ type MemberStatus struct {
 	Leader  uint64 // the leader as a running member sees it; 0 if none
 	Problem error  // why some fields are missing; nil if all are known
 
-	Cluster  uint64
-	ID       membership.ID
-	Name     string
-	Learner  bool
-	Removed  bool           // it was removed from its cluster
-	Applied  uint64         // index of the last entry that is applied to its state
-	Commit   uint64         // highest index that it knows to be committed
-	Last     state.Position // the last entry of its log
-	Revision mvcc.Rev       // revision of its state, without the log entries after Applied
-	Written  time.Time      // last modification time of its log
-	Members  []membership.Member
+	Cluster   uint64
+	ID        membership.ID
+	Name      string
+	Learner   bool
+	Replica   bool           // it is a read replica, or was one before a recovery that did not finish
+	Removed   bool           // it was removed from its cluster
+	Applied   uint64         // index of the last entry that is applied to its state
+	Commit    uint64         // highest index that it knows to be committed
+	Last      state.Position // the last entry of its log
+	Revision  mvcc.Rev       // revision of its state, without the log entries after Applied
+	Written   time.Time      // last modification time of its log
+	LastWrite time.Time      // when the leader proposed the last write that it has; zero if that is unknown
+	Members   []membership.Member
 
 	terms  termHistory
 	voters [][]membership.ID
@@ -78,6 +80,7 @@ func (s *MemberStatus) read(d DataDir) (err error) {
 	}
 	s.Applied, s.Revision = view.Applied.Index, view.KV.Rev
 	s.setIdentity(view.Members)
+	s.Replica = view.Members.LocalIsReplica()
 	l, err := raftlog.OpenReadOnly(raftlog.Options{FS: d.FS, Dir: d.LogDir()})
 	if errors.Is(err, raftlog.ErrNotFound) {
 		return fmt.Errorf("the state exists, but its raft log %s does not: name the log with --wal-dir if it is elsewhere; a server with --datastore has none, "+
@@ -141,6 +144,9 @@ func (s *MemberStatus) readLog(e *storage.Engine, l *raftlog.Log, view *state.Vi
 	}
 	s.setIdentity(lm.table)
 	s.voters = lm.voters
+	if at := max(view.Time, lm.lastTime); at > 0 {
+		s.LastWrite = time.UnixMilli(at)
+	}
 	return nil
 }
 

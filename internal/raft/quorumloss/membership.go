@@ -27,6 +27,8 @@ type logMembership struct {
 	voters [][]membership.ID
 	// removal is the index of the first entry that removes this member; 0 if there is none.
 	removal uint64
+	// lastTime is the latest time of the entries, in milliseconds since 1970; 0 if none has one.
+	lastTime int64
 }
 
 // readLogMembership applies the membership changes in the log to the member table of the state.
@@ -36,6 +38,11 @@ func readLogMembership(e *storage.Engine, l *raftlog.Log, view *state.View) (*lo
 	lm.recordVoters()
 	self := lm.table.LocalID()
 	err := eachEntry(l, view.Applied.Index+1, func(e *raftpb.Entry) error {
+		if e.GetType() == raftpb.EntryNormal {
+			if at, _, err := command.SplitHeader(e.GetData()); err == nil {
+				lm.lastTime = max(lm.lastTime, at)
+			}
+		}
 		c, ok, err := decodeMemberChange(e)
 		if err != nil || !ok {
 			return err
