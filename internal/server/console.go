@@ -46,7 +46,7 @@ func (c consoleMember) Identify(r *http.Request) (root bool, err error) {
 // Members implements doctor.Cluster.
 func (c consoleMember) Members() (all []*doctor.Member, self uint64) {
 	for _, m := range c.s.data.machine.Members().List() {
-		all = append(all, &doctor.Member{ID: uint64(m.ID), Name: m.Name, Learner: m.Learner, PeerURLs: m.PeerURLs, ClientURLs: m.ClientURLs})
+		all = append(all, &doctor.Member{ID: uint64(m.ID), Name: m.Name, Learner: m.Learner, Replica: m.Replica, PeerURLs: m.PeerURLs, ClientURLs: m.ClientURLs})
 	}
 	return all, c.self()
 }

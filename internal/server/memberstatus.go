@@ -25,6 +25,8 @@ type MemberStatus struct {
 	Name string `json:"name"`
 	// Role is leader, follower or learner.
 	Role string `json:"role"`
+	// IsReadReplica is set for a learner that is a read replica, whether or not it responds.
+	IsReadReplica bool `json:"is_read_replica,omitempty"`
 	// Error says why the rest is unknown.
 	Error string `json:"error,omitempty"`
 	// Version is Keelson's version.
@@ -105,7 +107,10 @@ func (s *Server) serveMembers(w http.ResponseWriter, r *http.Request) {
 	all := make([]MemberStatus, len(members))
 	var group sync.WaitGroup
 	for i, m := range members {
-		group.Go(func() { all[i] = s.statusOf(r.Context(), m) })
+		group.Go(func() {
+			all[i] = s.statusOf(r.Context(), m)
+			all[i].IsReadReplica = m.Replica
+		})
 	}
 	group.Wait()
 	w.Header().Set("Content-Type", "application/json")

@@ -39,6 +39,15 @@ func (s *Server) localMember() membership.Member {
 	return local
 }
 
+func (s *Server) countReplicas() (n float64) {
+	for _, m := range s.data.machine.Members().List() {
+		if m.Replica {
+			n++
+		}
+	}
+	return n
+}
+
 // Alarms implements web.Node. A full disk counts as NOSPACE also if the cluster goes on without this member.
 func (n webNode) Alarms() (names []string) {
 	for _, a := range n.s.data.machine.Alarms() {
@@ -147,6 +156,7 @@ func (s *Server) observeMetrics() {
 		IsLeader:         func() float64 { st := r.Status(); return is(st.Leader == st.ID) },
 		IsLearner:        func() float64 { return is(s.localMember().Learner) },
 		IsReplica:        func() float64 { return is(s.localMember().Replica) },
+		Replicas:         s.countReplicas,
 		ReplicaLag:       func() float64 { return float64(s.cluster.replicaStatus().GetLagMs()) / 1000 },
 		ReplicaEntries:   func() float64 { return float64(s.cluster.replicaStatus().GetLagEntries()) },
 		CommittedIndex:   func() float64 { return float64(r.Status().Commit) },

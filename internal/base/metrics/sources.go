@@ -14,6 +14,7 @@ type Sources struct {
 	IsLeader         func() float64 // 1 if this member is the leader
 	IsLearner        func() float64 // 1 if this member is a learner
 	IsReplica        func() float64 // 1 if this member is a read replica
+	Replicas         func() float64 // read replicas in the member list
 	ReplicaLag       func() float64 // age in seconds of the oldest write that this read replica may lack
 	ReplicaEntries   func() float64 // committed entries that this read replica is known to lack
 	CommittedIndex   func() float64 // last raft index known to be committed
@@ -64,6 +65,7 @@ func (b *builder) sourceGauges(sources *atomic.Pointer[Sources]) {
 		{"etcd_server_is_leader", "1 if this member is the leader.", func(s *Sources) func() float64 { return s.IsLeader }},
 		{"etcd_server_is_learner", "1 if this member is a learner.", func(s *Sources) func() float64 { return s.IsLearner }},
 		{"keelson_read_replica", "1 if this member is a read replica.", func(s *Sources) func() float64 { return s.IsReplica }},
+		{"keelson_read_replicas", "Read replicas in the member list.", func(s *Sources) func() float64 { return s.Replicas }},
 		{"keelson_read_replica_lag_seconds", "Age of the oldest write that this read replica may lack; up to 1 when it keeps up.", func(s *Sources) func() float64 { return s.ReplicaLag }},
 		{"keelson_read_replica_lag_entries", "Committed log entries that this read replica is known to lack.", func(s *Sources) func() float64 { return s.ReplicaEntries }},
 		{"etcd_server_proposals_committed_total", "Last raft index known to be committed.", func(s *Sources) func() float64 { return s.CommittedIndex }},

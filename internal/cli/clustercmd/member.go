@@ -35,8 +35,8 @@ func memberListCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "list",
 		Short: "Print the members of the cluster",
-		Long: "Print the ID, name, kind (voter or learner), version of Keelson and URLs of all members. The list\n" +
-			"comes from the leader.",
+		Long: "Print the ID, name, kind (voter, learner or read replica), version of Keelson and URLs of all members.\n" +
+			"The list comes from the leader.",
 		Example: "  keelson member list\n" +
 			"  keelson member list --stale --endpoints 10.0.0.1:2379",
 		Args: cmdline.ArgumentCount(0, 0),

@@ -9,14 +9,10 @@ import (
 
 	"github.com/keelson-db/keelson/internal/base/version"
 	"github.com/keelson-db/keelson/internal/cli/cmdline"
+	"github.com/keelson-db/keelson/internal/pb/keelsonpb"
 )
 
-func memberKind(m *pb.Member) string {
-	if m.IsLearner {
-		return "learner"
-	}
-	return "voter"
-}
+func memberKind(m *pb.Member) string { return cmdline.MemberKind(m.IsLearner, keelsonpb.IsReplica(m)) }
 
 func printMembers(p *cmdline.Printer, list []*pb.Member) error {
 	if p.IsJSON() {
@@ -96,7 +92,10 @@ func initialCluster(c changedMember) string {
 func membersToJSON(list []*pb.Member) []cmdline.JSONMember {
 	out := make([]cmdline.JSONMember, 0, len(list))
 	for _, m := range list {
-		out = append(out, cmdline.JSONMember{ID: cmdline.Hex(m.ID), Name: m.Name, Learner: m.IsLearner, Version: version.Of(m), PeerURLs: m.PeerURLs, ClientURLs: m.ClientURLs})
+		out = append(out, cmdline.JSONMember{
+			ID: cmdline.Hex(m.ID), Name: m.Name, Learner: m.IsLearner, Replica: keelsonpb.IsReplica(m), Version: version.Of(m),
+			PeerURLs: m.PeerURLs, ClientURLs: m.ClientURLs,
+		})
 	}
 	return out
 }

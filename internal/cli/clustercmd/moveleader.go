@@ -11,6 +11,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"github.com/keelson-db/keelson/internal/cli/cmdline"
+	"github.com/keelson-db/keelson/internal/pb/keelsonpb"
 )
 
 func moveLeaderCommand() *cobra.Command {
@@ -30,6 +31,9 @@ func moveLeaderCommand() *cobra.Command {
 		to, err := findMember(list, args[0])
 		if err != nil {
 			return err
+		}
+		if keelsonpb.IsReplica(to) {
+			return fmt.Errorf("%s is a read replica, which never leads: name a voter from \"keelson member list\"", to.Name)
 		}
 		from, err := findLeader(ctx, x, list)
 		if err != nil {

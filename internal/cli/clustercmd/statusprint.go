@@ -3,6 +3,7 @@ package clustercmd
 import (
 	"fmt"
 	"strings"
+	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
@@ -28,8 +29,10 @@ func printStatus(p *cmdline.Printer, list []endpointStatus) error {
 			continue
 		}
 		s := one.status
-		role := "follower"
+		role, replica := "follower", keelsonpb.ReplicaOf((*pb.StatusResponse)(s))
 		switch {
+		case replica != nil:
+			role = "read replica"
 		case s.IsLearner:
 			role = "learner"
 		case s.Leader == 0:
@@ -42,6 +45,9 @@ func printStatus(p *cmdline.Printer, list []endpointStatus) error {
 		fmt.Fprintf(&b, "  revision   %d\n", s.Header.GetRevision())
 		fmt.Fprintf(&b, "  data       %s\n", dataSize(s.DbSize, s.DbSizeInUse))
 		fmt.Fprintf(&b, "  raft       term %d, index %d, applied %d\n", s.RaftTerm, s.RaftIndex, s.RaftAppliedIndex)
+		if replica != nil {
+			fmt.Fprintf(&b, "  lag        %s\n", describeLag(replica))
+		}
 		if behind := catchup.Of((*pb.StatusResponse)(s)); behind != nil {
 			fmt.Fprintf(&b, "  catch-up   %s\n", describeCatchUp(*behind))
 		}
@@ -53,6 +59,15 @@ func printStatus(p *cmdline.Printer, list []endpointStatus) error {
 		}
 	}
 	return p.Text(b.String())
+}
+
+// describeLag says how far a read replica is behind.
+func describeLag(r *keelsonpb.ReplicaStatus) string {
+	lag := (time.Duration(r.LagMs) * time.Millisecond).Round(100 * time.Millisecond)
+	if r.CutOff {
+		return fmt.Sprintf("cut off from the leader; it may lack the writes of the last %v", lag)
+	}
+	return fmt.Sprintf("at most %v, %d entries", lag, r.LagEntries)
 }
 
 // describeCatchUp says what a member that is catching up does, and how long it will take.
@@ -106,6 +121,13 @@ type jsonStatus struct {
 
 	Backups    []backupcmd.JSONBackup `json:"backups,omitempty"`
 	CatchingUp *catchup.Status        `json:"catching_up,omitempty"`
+	Replica    *jsonReplica           `json:"read_replica,omitempty"`
+}
+
+type jsonReplica struct {
+	LagSeconds float64 `json:"lag_seconds"`
+	LagEntries uint64  `json:"lag_entries"`
+	CutOff     bool    `json:"cut_off"`
 }
 
 func printStatusJSON(p *cmdline.Printer, list []endpointStatus) error {
@@ -121,6 +143,9 @@ func printStatusJSON(p *cmdline.Printer, list []endpointStatus) error {
 			out.RaftTerm, out.RaftIndex, out.RaftAppliedIndex = s.RaftTerm, s.RaftIndex, s.RaftAppliedIndex
 			out.Problems, out.KeelsonVersion = s.Errors, version.Of((*pb.StatusResponse)(s))
 			out.CatchingUp = catchup.Of((*pb.StatusResponse)(s))
+			if r := keelsonpb.ReplicaOf((*pb.StatusResponse)(s)); r != nil {
+				out.Replica = &jsonReplica{float64(r.LagMs) / 1000, r.LagEntries, r.CutOff}
+			}
 			out.Backups = backupcmd.JSONBackups(keelsonpb.BackupsOf((*pb.StatusResponse)(s)))
 		}
 		if err := p.JSON(out); err != nil {

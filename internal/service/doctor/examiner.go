@@ -70,6 +70,7 @@ type MemberState struct {
 	Name       string   `json:"name"`
 	ClientURLs []string `json:"client_urls"`
 	Learner    bool     `json:"learner"`
+	Replica    bool     `json:"read_replica,omitempty"`
 	Leader     bool     `json:"leader"`
 	Answers    bool     `json:"answers"`
 }
@@ -88,7 +89,7 @@ func (e *Examiner) Examine(ctx context.Context, withLoad bool) (*Examination, er
 		x.QuotaBytes, x.DataBytes = last.self.space()
 	}
 	for _, m := range f.Members {
-		x.Members = append(x.Members, MemberState{m.String(), m.ClientURLs, m.Learner, m == f.leader(), m.Status != nil})
+		x.Members = append(x.Members, MemberState{m.String(), m.ClientURLs, m.Learner, m.Replica, m == f.leader(), m.Status != nil})
 		for _, b := range m.Backups {
 			current, known := x.Backups[b.Store]
 			x.Backups[b.Store] = b.Current() && (current || !known)

@@ -26,6 +26,7 @@ type Member struct {
 	ID                   uint64
 	Name                 string // empty if the member was added and never started
 	Learner              bool
+	Replica              bool // a read replica, which is a learner too
 	PeerURLs, ClientURLs []string
 
 	// Status is the response to a status request, or nil; then Err says why.

@@ -96,6 +96,7 @@ func Diagnose(f *Facts) *Report {
 		{"members and their connections", checkMembers},
 		{"leader and elections", checkLeader},
 		{"voters and learners", checkVoters},
+		{"read replicas", checkReplicas},
 		{"alarms", checkAlarms},
 		{"disks", checkDisks},
 		{"space", checkQuota},

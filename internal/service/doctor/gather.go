@@ -106,7 +106,9 @@ func (g *gatherer) members(ctx context.Context, f *Facts) error {
 		return fmt.Errorf("list the members: %w", err)
 	}
 	for _, m := range r.Members {
-		f.Members = append(f.Members, &Member{ID: m.ID, Name: m.Name, Learner: m.IsLearner, PeerURLs: m.PeerURLs, ClientURLs: m.ClientURLs})
+		f.Members = append(f.Members, &Member{
+			ID: m.ID, Name: m.Name, Learner: m.IsLearner, Replica: keelsonpb.IsReplica(m), PeerURLs: m.PeerURLs, ClientURLs: m.ClientURLs,
+		})
 	}
 	return nil
 }

@@ -19,6 +19,8 @@ func checkMembers(f *Facts) (found []Finding) {
 	for _, m := range f.Members {
 		switch {
 		case m.Status != nil || m.expired(f.Now):
+		case m.Replica && !f.connectedTo(m): // see checkReplicas
+		case m.Replica && m.Name == "": // it fetches the state
 		case m.Name == "":
 			found = append(found, neverStarted(m))
 		default:
@@ -119,10 +121,10 @@ func (f *Facts) remainingFailures() string {
 // finding is about that member.
 func checkConnections(f *Facts) (found []Finding) {
 	lost := map[*Member][]*Member{}
-	all := f.measured()
+	all := slices.DeleteFunc(f.measured(), (*Member).cutOff) // see checkReplicas
 	for i, a := range all {
 		for _, b := range all[i+1:] {
-			if !a.connected(b) && !b.connected(a) {
+			if !a.connected(b) && !b.connected(a) && (!a.Replica || !b.Replica) {
 				lost[a], lost[b] = append(lost[a], b), append(lost[b], a)
 			}
 		}
@@ -142,7 +144,10 @@ func checkConnections(f *Facts) (found []Finding) {
 			about = append(about, others...) // it could be either of them
 		}
 		meaning := "Writes and reads go on as long as both reach the leader. After the next failure they may not."
-		if worst.Status != nil && worst.Status.Leader == 0 {
+		switch {
+		case worst.Replica || len(withoutReplicas(others)) == 0:
+			meaning = "A read replica follows only the leader, so it is cut off when a voter that it cannot reach leads. The quorum is not affected."
+		case worst.Status != nil && worst.Status.Leader == 0:
 			meaning = fmt.Sprintf("%s has no leader: its clients cannot write, and the cluster survives one failure less.", worst)
 		}
 		found = append(found, Finding{
@@ -211,7 +216,7 @@ func checkVoters(f *Facts) (found []Finding) {
 	}
 	found = append(found, checkHosts(voters)...)
 	for _, m := range f.answering() {
-		if m.Learner && f.leader() != nil && m.caughtUp(f.leader()) {
+		if m.Learner && !m.Replica && f.leader() != nil && m.caughtUp(f.leader()) {
 			found = append(found, Finding{
 				ID: "learner-not-promoted", Severity: Warning, Certainty: Likely, Members: names([]*Member{m}),
 				Happened: fmt.Sprintf("%s has caught up with the leader and is still a learner.", m),

@@ -53,6 +53,8 @@ func slowDisk(f *Facts, m *Member, syncs durations, certainty Certainty, when st
 	meaning := "Writes wait for the disks of a majority, so this follower alone delays none. It would as leader, or after a failure."
 	if f.leader() == m {
 		meaning = "It is the leader: writes wait for its disk, or for those of all other members."
+	} else if m.Replica {
+		meaning = "It is a read replica: only its own clients wait for its disk."
 	}
 	return Finding{
 		ID: "disk-slow", Severity: Warning, Certainty: certainty, Members: names([]*Member{m}),
@@ -125,7 +127,7 @@ const (
 
 // checkQuota finds a space quota that is nearly used, or will be.
 func checkQuota(f *Facts) []Finding {
-	measured := f.measured()
+	measured := withoutReplicas(f.measured()) // their quotas raise no alarm
 	if len(measured) == 0 || len(alarmed(f, "NOSPACE")) > 0 {
 		return nil
 	}

@@ -21,6 +21,8 @@ type SelfReport struct {
 	Status  *pb.StatusResponse        `json:"status"`
 	Version string                    `json:"version"`
 	Backups []*keelsonpb.BackupStatus `json:"backups,omitempty"`
+	// Replica is set for a read replica. JSON drops the fields that Keelson adds to Status.
+	Replica *keelsonpb.ReplicaStatus `json:"read_replica,omitempty"`
 	// Metrics are in the text format of Prometheus; empty if the member's release does not send them.
 	Metrics      string                 `json:"metrics,omitempty"`
 	Top          *keelsonpb.TopResponse `json:"top,omitempty"`
@@ -45,6 +47,7 @@ func (r *SelfReport) SetMetrics(families []*dto.MetricFamily) error {
 // Encode returns the report as compressed JSON. It leaves out the load, whose keys can have any length, if the result would
 // have more than maxBytes.
 func (r SelfReport) Encode(maxBytes int) ([]byte, error) {
+	r.Replica = keelsonpb.ReplicaOf(r.Status)
 	var body bytes.Buffer
 	compressed := gzip.NewWriter(&body)
 	if err := errors.Join(json.NewEncoder(compressed).Encode(r), compressed.Close()); err != nil {
@@ -69,5 +72,6 @@ func DecodeSelfReport(body []byte) (r SelfReport, err error) {
 	if err != nil {
 		return r, fmt.Errorf("read the report of a member: %w", err)
 	}
+	keelsonpb.AttachReplica(r.Status, r.Replica)
 	return r, nil
 }

@@ -263,7 +263,7 @@ const (
 // checkDistances finds a member that is much farther from all others than these are from each other. It compares the
 // shortest round-trip times, because busy processors make others longer.
 func checkDistances(f *Facts) (found []Finding) {
-	measured := f.measured()
+	measured := withoutReplicas(f.measured()) // they are meant for distant sites
 	for _, m := range measured {
 		own, others := time.Duration(0), time.Duration(0)
 		for i, a := range measured {

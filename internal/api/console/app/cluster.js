@@ -15,12 +15,19 @@ function lag(catchingUp, behind) {
   return catchingUp.seconds_left ? `${what}, about ${seconds(catchingUp.seconds_left)} left` : what;
 }
 
+const usualReplicaLag = 3000; // milliseconds; a read replica asks the leader once a second
+
+function replicaLag({ cut_off: cutOff, lag_ms: ms = 0 }) {
+  if (cutOff) return h("span", { class: "problem" }, `cut off, up to ${seconds(ms / 1000)} behind`);
+  return ms < usualReplicaLag ? "up to date" : `${seconds(ms / 1000)} behind`;
+}
+
 function memberRow(m, committed) {
-  const role = h("td", {}, m.role === "leader" ? h("span", { class: "badge" }, "leader") : m.role);
+  const role = h("td", {}, m.role === "leader" ? h("span", { class: "badge" }, "leader") : m.is_read_replica ? "read replica" : m.role);
   const name = h("th", { scope: "row", title: m.id }, m.name || "not started");
   if (m.error) return h("tr", {}, name, role, h("td", { class: "problem wrap", colspan: "5" }, m.error));
   const behind = Math.max(0, committed - m.applied);
-  return h("tr", {}, name, role, h("td", { class: "right" }, lag(m.catching_up, behind)),
+  return h("tr", {}, name, role, h("td", { class: "right" }, m.read_replica && !m.catching_up ? replicaLag(m.read_replica) : lag(m.catching_up, behind)),
     h("td", { class: "right" }, bytes(m.data_bytes ?? 0)),
     h("td", { class: m.stall_seconds ? "right problem" : "right" }, m.stall_seconds ? `blocked for ${seconds(m.stall_seconds)}` : bytes(m.disk_bytes ?? 0)),
     h("td", {}, m.version), h("td", { class: "mono muted" }, m.id));

@@ -13,7 +13,7 @@ export const health = Object.assign(new EventTarget(), { examination: undefined,
 export const banner = h("div", { class: "banners", role: "alert" });
 
 /** The warnings that are about a member that is gone. They are a banner, like all that is critical. */
-const outages = ["member-down", "server-down", "member-unreachable-from-here", "members-disconnected"];
+const outages = ["member-down", "server-down", "member-unreachable-from-here", "members-disconnected", "replica-cut-off"];
 
 /** Counts the voters: all, those that answer, and how many are needed. */
 export function votes({ members }) {

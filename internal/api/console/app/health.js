@@ -20,10 +20,18 @@ function quorumTile(examination) {
   const { all, up, needed } = votes(examination);
   const leader = members.find((m) => m.leader && m.answers);
   const spare = up - needed;
-  const silent = members.filter((m) => !m.answers).map((m) => m.name);
+  const silent = members.filter((m) => !m.answers && !m.read_replica).map((m) => m.name);
   return tile("Quorum", spare < 0 || !leader ? "critical" : up < all ? "warning" : "good", `${up} of ${all} ${all === 1 ? "voter" : "voters"}`,
     spare < 0 ? `Lost: ${needed} are needed.` : `${leader ? `${leader.name} leads.` : "No leader answers."} Survives ${spare || "no"} ${spare > 1 ? "failures" : "failure"}.`,
     silent.length > 0 && ` No answer from ${silent.join(", ")}.`);
+}
+
+function replicaTile(examination) {
+  const replicas = examination.members.filter((m) => m.read_replica);
+  if (!replicas.length) return undefined;
+  const troubled = new Set(examination.findings.filter((f) => f.id.startsWith("replica-")).flatMap((f) => f.members));
+  const good = replicas.filter((m) => m.answers && !troubled.has(m.name)).length;
+  return tile("Read replicas", good < replicas.length ? "warning" : "good", `${good} of ${replicas.length} in step`, "They do not count for the quorum.");
 }
 
 function backupTile(examination) {
@@ -58,7 +66,7 @@ function summary({ examination, problem }) {
   const [state, text] = verdict(examination);
   return [
     h("h1", { class: `verdict ${state}` }, text),
-    h("div", { class: "tiles" }, quorumTile(examination), backupTile(examination), spaceTile(examination)),
+    h("div", { class: "tiles" }, quorumTile(examination), replicaTile(examination), backupTile(examination), spaceTile(examination)),
     examination.findings.length > 0 && h("ul", { class: "findings", "aria-label": "Findings" }, examination.findings.map(findingElement)),
     examination.unchecked?.map((text) => h("p", { class: "checked" }, `Not checked: ${text}.`)) ?? [],
     h("p", { class: "checked muted" }, `Checked from ${examination.self}: ${examination.checked.join(", ")}. `, h("a", { class: "inline", href: "#/cluster/" }, "All members")),
