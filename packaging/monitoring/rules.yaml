@@ -28,10 +28,14 @@ groups:
           runbook_url: https://github.com/keelson-db/keelson/blob/main/docs/guide/troubleshooting.md#no-leader
 
       - alert: KeelsonMemberDown
-        # Other members count as well, because a pod that does not exist is no target of Prometheus.
+        # Other members count as well, because a pod that does not exist is no target of Prometheus. Read replicas are left
+        # out; members of earlier releases have no metric for them.
         expr: >-
-          sum by (job) (up{job=~".*keelson.*"})
-          < max by (job) (sum by (job, instance) (etcd_network_known_peers{job=~".*keelson.*"}))
+          sum by (job) (up{job=~".*keelson.*"} unless on (job, instance) keelson_read_replica{job=~".*keelson.*"} == 1)
+          < max by (job) (
+            sum by (job, instance) (etcd_network_known_peers{job=~".*keelson.*"}) - sum by (job, instance) (keelson_read_replicas{job=~".*keelson.*"})
+            or sum by (job, instance) (etcd_network_known_peers{job=~".*keelson.*"})
+          )
         for: 5m
         labels:
           severity: warning
@@ -44,7 +48,9 @@ groups:
           runbook_url: https://github.com/keelson-db/keelson/blob/main/docs/guide/troubleshooting.md#a-member-is-down
 
       - alert: KeelsonMemberWithoutLeader
-        expr: etcd_server_has_leader{job=~".*keelson.*"} == 0 and on (job) max by (job) (etcd_server_has_leader{job=~".*keelson.*"}) == 1
+        expr: >-
+          etcd_server_has_leader{job=~".*keelson.*"} == 0 and on (job) max by (job) (etcd_server_has_leader{job=~".*keelson.*"}) == 1
+          unless on (job, instance) keelson_read_replica{job=~".*keelson.*"} == 1
         for: 5m
         labels:
           severity: warning
@@ -54,6 +60,30 @@ groups:
             The process runs, but it serves no writes and no linearizable reads, and the cluster survives one failure
             less. Its log repeats "no connection to a member" with the reason: the network, a name or a certificate.
           runbook_url: https://github.com/keelson-db/keelson/blob/main/docs/guide/troubleshooting.md#a-member-cannot-reach-the-others
+
+      - alert: KeelsonReplicaDown
+        expr: max by (job) (keelson_read_replicas{job=~".*keelson.*"}) - sum by (job) (keelson_read_replica{job=~".*keelson.*"}) > 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $value }} read replicas of cluster {{ $labels.job }} do not answer."
+          description: >-
+            They are down or cannot be scraped. The quorum is not affected. Find them with "keelson doctor", and start or
+            remove them.
+          runbook_url: https://github.com/keelson-db/keelson/blob/main/docs/guide/read-replicas.md#watch-a-replica
+
+      - alert: KeelsonReplicaBehind
+        expr: keelson_read_replica_lag_seconds{job=~".*keelson.*"} > 10
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Read replica {{ $labels.instance }} of cluster {{ $labels.job }} is {{ $value | humanizeDuration }} behind."
+          description: >-
+            It is cut off from the leader, or too slow for the writes. Its watches and serializable reads are late, and a
+            recovery from it would lose that much. The quorum is not affected. "keelson doctor" says which it is.
+          runbook_url: https://github.com/keelson-db/keelson/blob/main/docs/guide/read-replicas.md#watch-a-replica
 
       - alert: KeelsonLeaderChangesOften
         expr: max by (job) (increase(etcd_server_leader_changes_seen_total{job=~".*keelson.*"}[15m])) > 4

@@ -50,6 +50,33 @@ tests:
         eval_time: 30m
         exp_samples: [{labels: '{alertname="KeelsonMemberDown", job="keelson"}', value: 1}]
 
+  - name: a read replica is cut off, then it is down, then it is back and a voter is down
+    interval: 1m
+    input_series:
+      - {series: 'up{job="keelson", instance="a"}', values: 1x80}
+      - {series: 'up{job="keelson", instance="b"}', values: 1x60 0x19}
+      - {series: 'up{job="keelson", instance="r"}', values: 1x40 0x19 1x19}
+      - {series: 'etcd_server_has_leader{job="keelson", instance="a"}', values: 1x80}
+      - {series: 'etcd_server_has_leader{job="keelson", instance="r"}', values: 1x20 0x19 stale _x19 1x19}
+      - {series: 'keelson_read_replica{job="keelson", instance="a"}', values: 0x80}
+      - {series: 'keelson_read_replica{job="keelson", instance="r"}', values: 1x40 stale _x19 1x19}
+      - {series: 'keelson_read_replica_lag_seconds{job="keelson", instance="r"}', values: 1x20 60+60x19 stale _x19 1x19}
+      - {series: 'keelson_read_replicas{job="keelson", instance="a"}', values: 1x80}
+      - {series: 'etcd_network_known_peers{job="keelson", instance="a", Remote="1"}', values: 1x80}
+      - {series: 'etcd_network_known_peers{job="keelson", instance="a", Remote="2"}', values: 1x80}
+      - {series: 'etcd_network_known_peers{job="keelson", instance="a", Remote="3"}', values: 1x80}
+    promql_expr_test:
+      - {expr: ALERTS, eval_time: 20m}
+      - expr: count by (alertname) (ALERTS)
+        eval_time: 35m
+        exp_samples: [{labels: '{alertname="KeelsonReplicaBehind"}', value: 1}]
+      - expr: count by (alertname) (ALERTS)
+        eval_time: 55m
+        exp_samples: [{labels: '{alertname="KeelsonReplicaDown"}', value: 1}]
+      - expr: count by (alertname) (ALERTS)
+        eval_time: 75m
+        exp_samples: [{labels: '{alertname="KeelsonMemberDown"}', value: 1}]
+
   - name: one member is cut off, then no member has a leader, then none answers
     interval: 1m
     input_series:
