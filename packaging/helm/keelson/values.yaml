@@ -4,6 +4,14 @@ replicaCount: 3
 # Members that create the cluster at the first start; further ones join it. Do not change this number later.
 founders: 3
 
+# Members that serve the whole API at a service of their own, and never vote. They also take the backups.
+readReplicas:
+  count: 0
+  # The defaults are the values of the same names below.
+  resources: {}
+  nodeSelector: {}
+  tolerations: []
+
 image:
   repository: keelson
   # The default is the version of the chart's application.

@@ -2,6 +2,7 @@ package helm
 
 import (
 	"os"
+	"reflect"
 	"strings"
 	"testing"
 
@@ -21,7 +22,7 @@ var everything = []string{
 	"monitoring.dashboards=true", "monitoring.labels.release=prometheus", "antiAffinity=required", "priorityClassName=high",
 	"imagePullSecrets[0].name=registry", "nodeSelector.disk=ssd", "tolerations[0].operator=Exists", "podLabels.team=db",
 	"podAnnotations.note=x", "persistence.storageClass=fast", "backup.storageClass=slow", "backup.env[0].name=ETCDCTL_USER",
-	"restore.file=monday",
+	"restore.file=monday", "readReplicas.count=2", "readReplicas.nodeSelector.zone=far",
 }
 
 // TestObjectsAreValid renders the chart with the default values and with everything switched on.
@@ -59,6 +60,18 @@ func TestMembersGetAccountAndEnvironment(t *testing.T) {
 	pod := find[apps.StatefulSet](t, all, "keelson").Spec.Template.Spec
 	if env := pod.Containers[0].Env; pod.ServiceAccountName != "backups" || len(env) != 2 || env[1].Value != "eu-west-1" {
 		t.Errorf("account %q, environment %v", pod.ServiceAccountName, env)
+	}
+}
+
+func TestReadReplicasDoNotRestartMembers(t *testing.T) {
+	t.Parallel()
+	with := render(t, "nodeSelector.zone=near", "readReplicas.count=12", "readReplicas.nodeSelector.zone=far")
+	without := render(t, "nodeSelector.zone=near", "readReplicas=null") // as after "helm upgrade --reuse-values"
+	if !reflect.DeepEqual(with["StatefulSet keelson"], without["StatefulSet keelson"]) {
+		t.Error("the members' stateful set differs")
+	}
+	if set := find[apps.StatefulSet](t, with, "keelson-replica").Spec; *set.Replicas != 12 || set.Template.Spec.NodeSelector["zone"] != "far" {
+		t.Errorf("%d replicas on %v", *set.Replicas, set.Template.Spec.NodeSelector)
 	}
 }
 

@@ -14,10 +14,13 @@ import (
 	"github.com/keelson-db/keelson/test/harness"
 )
 
-// memberSpec returns the pods' specification in the stateful set.
-func (k *kubernetes) memberSpec(t *testing.T) *core.PodSpec {
+// setOf returns the name of a pod's stateful set, which is also that of its config map and its service.
+func setOf(pod string) string { return pod[:strings.LastIndex(pod, "-")] }
+
+// memberSpec returns a pod's specification in its stateful set.
+func (k *kubernetes) memberSpec(t *testing.T, pod string) *core.PodSpec {
 	t.Helper()
-	return &find[apps.StatefulSet](t, k.objects, "keelson").Spec.Template.Spec
+	return &find[apps.StatefulSet](t, k.objects, setOf(pod)).Spec.Template.Spec
 }
 
 // startAll starts the pods of all founders at once, as a stateful set with parallel pods does, and waits until they are
@@ -96,6 +99,31 @@ func runCluster(t *testing.T, k *kubernetes, values ...string) {
 	k.checkGreeting(t, "keelson-2")
 }
 
+// TestReadReplicaRuns adds a read replica to a running cluster, takes its volume away, and saves a snapshot with and without it.
+func TestReadReplicaRuns(t *testing.T) {
+	t.Parallel()
+	const replica = "keelson-replica-0"
+	k := newKubernetes(t, render(t, append([]string{"readReplicas.count=1"}, useTLS...)...))
+	k.startAll(t)
+	k.keelson(t, "keelson-0", "put", "greeting", "hello")
+	backup := &find[batch.CronJob](t, k.objects, "keelson-monday").Spec.JobTemplate.Spec.Template.Spec
+	for range 2 {
+		k.waitReady(t, k.start(t, replica))
+		k.checkGreeting(t, replica)
+		if list := k.keelson(t, "keelson-0", "member", "list"); strings.Count(list, "  replica  ") != 1 {
+			t.Errorf("the members are\n%s", list)
+		}
+		if out := k.runPod(t, backup); !strings.Contains(out, "from the read replica") {
+			t.Errorf("the backup prints %q", out)
+		}
+		k.kill(t, k.pods[replica])
+		if err := os.RemoveAll(filepath.Join(k.volumes, "data-"+replica)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	k.runPod(t, backup)
+}
+
 // TestTLSCanBeSwitchedOn replaces the members of a plain-text cluster one by one, as an update of the stateful set does.
 func TestTLSCanBeSwitchedOn(t *testing.T) {
 	t.Parallel()
@@ -116,7 +144,7 @@ var useTLS = []string{"tls.enabled=true", "tls.existingSecret=own"}
 // keelson runs a command of the binary in the pod of a member, as the chart's notes describe it.
 func (k *kubernetes) keelson(t *testing.T, name string, args ...string) string {
 	t.Helper()
-	if strings.Contains(find[core.ConfigMap](t, k.objects, "keelson").Data[name+".yaml"], "https://") {
+	if strings.Contains(find[core.ConfigMap](t, k.objects, setOf(name)).Data[name+".yaml"], "https://") {
 		args = append(args, "--endpoints=https://localhost:2379", "--cacert=/etc/keelson/tls/ca.crt",
 			"--cert=/etc/keelson/tls/tls.crt", "--key=/etc/keelson/tls/tls.key")
 	}
@@ -141,7 +169,7 @@ func (k *kubernetes) killAll(t *testing.T) {
 // createSecret returns certificates with the names that docs/guide/kubernetes.md lists.
 func createSecret(t *testing.T) map[string]string {
 	t.Helper()
-	pki := harness.NewNamedPKI(t, "*.keelson-peers.db.svc", "keelson.db.svc", "localhost")
+	pki := harness.NewNamedPKI(t, "*.keelson-peers.db.svc", "keelson.db.svc", "localhost", "*.keelson-replica-peers.db.svc", "keelson-replica.db.svc")
 	secret := map[string]string{}
 	for name, file := range map[string]string{"ca.crt": pki.CA, "tls.crt": pki.Cert, "tls.key": pki.Key} {
 		text, err := os.ReadFile(file)

@@ -90,10 +90,10 @@ func (k *kubernetes) publish(t *testing.T) {
 	names := "127.0.0.1 localhost\n"
 	for _, p := range k.pods {
 		if p.ready || k.publishNotReady {
-			names += fmt.Sprintf("%s %s.keelson-peers.db.svc\n", p.addr, p.name)
+			names += fmt.Sprintf("%s %s.%s-peers.db.svc\n", p.addr, p.name, setOf(p.name))
 		}
 		if p.ready {
-			names += p.addr + " keelson.db.svc\n"
+			names += p.addr + " " + setOf(p.name) + ".db.svc\n"
 		}
 	}
 	writeFile(t, k.hosts, names, 0o644) // in place: the file is mounted into the pods
@@ -189,7 +189,7 @@ func (k *kubernetes) claim(t *testing.T, name string, group int) string {
 // start starts the pod of a member with a new address.
 func (k *kubernetes) start(t *testing.T, name string) *pod {
 	t.Helper()
-	spec := k.memberSpec(t)
+	spec := k.memberSpec(t, name)
 	p := &pod{name: name}
 	p.addr, p.prefix = k.net.AddHost(t)
 	probe, container := spec.Containers[0].ReadinessProbe.HTTPGet, spec.Containers[0]
@@ -260,16 +260,16 @@ func (k *kubernetes) kill(t *testing.T, p *pod) {
 }
 
 // runPod runs the pod of a job and waits for its end.
-func (k *kubernetes) runPod(t *testing.T, spec *core.PodSpec) {
+func (k *kubernetes) runPod(t *testing.T, spec *core.PodSpec) string {
 	t.Helper()
 	_, prefix := k.net.AddHost(t)
-	k.run(t, append(prefix, k.command(t, "job", spec)...))
+	return k.run(t, append(prefix, k.command(t, "job", spec)...))
 }
 
 // exec runs a command in the pod of a member, as "kubectl exec" does, and returns its output.
 func (k *kubernetes) exec(t *testing.T, p *pod, command ...string) string {
 	t.Helper()
-	return k.run(t, append(p.prefix, k.command(t, p.name, k.memberSpec(t), command...)...))
+	return k.run(t, append(p.prefix, k.command(t, p.name, k.memberSpec(t, p.name), command...)...))
 }
 
 func (k *kubernetes) run(t *testing.T, line []string) string {

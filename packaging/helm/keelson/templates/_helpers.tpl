@@ -28,6 +28,10 @@ helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version | replace "+" "_" }}
 {{ include "keelson.fullname" . }}-peers.{{ .Release.Namespace }}.svc
 {{- end -}}
 
+{{- define "keelson.replicaName" -}}{{ include "keelson.fullname" . }}-replica{{- end -}}
+
+{{- define "keelson.replicaDomain" -}}{{ include "keelson.replicaName" . }}-peers.{{ .Release.Namespace }}.svc{{- end -}}
+
 {{/* The peer URL of each member that creates the cluster, as the value of --initial-cluster. */}}
 {{- define "keelson.initialCluster" -}}
 {{- range $i := until (int .Values.founders) -}}

@@ -65,12 +65,17 @@ spec:
               image: {{ include "keelson.image" $ }}
               imagePullPolicy: {{ $.Values.image.pullPolicy }}
               # The old file is replaced only when the new one is complete.
-              command: [keelson, etcdctl]
+              {{- if ($.Values.readReplicas).count }}
+              command: [keelson, backup, now]
+              {{- else }}
+              command: [keelson, etcdctl, snapshot, save]
+              {{- end }}
               args:
-                - snapshot
-                - save
                 - /backup/{{ $file }}.db
                 - --endpoints={{ include "keelson.scheme" $ }}://{{ $fullname }}.{{ $.Release.Namespace }}.svc:2379
+                {{- if ($.Values.readReplicas).count }}
+                - --endpoints={{ include "keelson.scheme" $ }}://{{ include "keelson.replicaName" $ }}.{{ $.Release.Namespace }}.svc:2379
+                {{- end }}
                 {{- if $.Values.tls.enabled }}
                 {{- $tls := include "keelson.tlsDir" $ }}
                 - --cacert={{ $tls }}/ca.crt

@@ -15,6 +15,13 @@ spec:
     - {{ $fullname }}.{{ .Release.Namespace }}
     - {{ $fullname }}.{{ .Release.Namespace }}.svc
     - localhost
+    {{- if (.Values.readReplicas).count }}
+    {{- $replica := include "keelson.replicaName" . }}
+    - "*.{{ include "keelson.replicaDomain" . }}"
+    - {{ $replica }}
+    - {{ $replica }}.{{ .Release.Namespace }}
+    - {{ $replica }}.{{ .Release.Namespace }}.svc
+    {{- end }}
   usages: [digital signature, key encipherment, server auth, client auth]
   privateKey:
     algorithm: ECDSA

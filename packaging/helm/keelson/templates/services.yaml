@@ -54,7 +54,8 @@ spec:
   podSelector:
     matchLabels:
       {{- include "keelson.selector" . | nindent 6 }}
-      app.kubernetes.io/component: member
+    matchExpressions:
+      - {key: app.kubernetes.io/component, operator: In, values: [member, read-replica]}
   policyTypes: [Ingress]
   ingress:
     - ports:
@@ -66,5 +67,6 @@ spec:
         - podSelector:
             matchLabels:
               {{- include "keelson.selector" . | nindent 14 }}
-              app.kubernetes.io/component: member
+            matchExpressions:
+              - {key: app.kubernetes.io/component, operator: In, values: [member, read-replica]}
 {{- end }}

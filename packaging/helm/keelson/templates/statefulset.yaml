@@ -1,30 +1,37 @@
-{{- $fullname := include "keelson.fullname" . }}
+{{- $sets := list (dict "name" (include "keelson.fullname" .) "component" "member" "count" .Values.replicaCount "config" "/config.yaml") }}
+{{- if (.Values.readReplicas).count }}
+{{- $replicas := dict "name" (include "keelson.replicaName" .) "component" "read-replica" "config" "/read-replicas.yaml" }}
+{{- $sets = append $sets (merge $replicas .Values.readReplicas) }}
+{{- end }}
+{{- range $set := $sets }}
+{{- with $ }}
+---
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
-  name: {{ $fullname }}
+  name: {{ $set.name }}
   labels:
     {{- include "keelson.labels" . | nindent 4 }}
 spec:
-  replicas: {{ ternary 0 .Values.replicaCount (ne .Values.restore.file "") }}
-  serviceName: {{ $fullname }}-peers
+  replicas: {{ ternary 0 $set.count (ne .Values.restore.file "") }}
+  serviceName: {{ $set.name }}-peers
   # A member is ready when the cluster has a leader, so members cannot wait for each other. Updates are still one by one.
   podManagementPolicy: Parallel
   selector:
     matchLabels:
       {{- include "keelson.selector" . | nindent 6 }}
-      app.kubernetes.io/component: member
+      app.kubernetes.io/component: {{ $set.component }}
   template:
     metadata:
       labels:
         {{- include "keelson.labels" . | nindent 8 }}
-        app.kubernetes.io/component: member
+        app.kubernetes.io/component: {{ $set.component }}
         {{- with .Values.podLabels }}
         {{- toYaml . | nindent 8 }}
         {{- end }}
       annotations:
         # Members read their config files only when they start.
-        checksum/config: {{ include (print $.Template.BasePath "/config.yaml") . | sha256sum }}
+        checksum/config: {{ include (print $.Template.BasePath $set.config) . | sha256sum }}
         {{- with .Values.podAnnotations }}
         {{- toYaml . | nindent 8 }}
         {{- end }}
@@ -50,7 +57,7 @@ spec:
               labelSelector:
                 matchLabels:
                   {{- include "keelson.selector" . | nindent 18 }}
-                  app.kubernetes.io/component: member
+                  app.kubernetes.io/component: {{ $set.component }}
           {{- else }}
           preferredDuringSchedulingIgnoredDuringExecution:
             - weight: 100
@@ -59,13 +66,13 @@ spec:
                 labelSelector:
                   matchLabels:
                     {{- include "keelson.selector" . | nindent 20 }}
-                    app.kubernetes.io/component: member
+                    app.kubernetes.io/component: {{ $set.component }}
           {{- end }}
-      {{- with .Values.nodeSelector }}
+      {{- with $set.nodeSelector | default .Values.nodeSelector }}
       nodeSelector:
         {{- toYaml . | nindent 8 }}
       {{- end }}
-      {{- with .Values.tolerations }}
+      {{- with $set.tolerations | default .Values.tolerations }}
       tolerations:
         {{- toYaml . | nindent 8 }}
       {{- end }}
@@ -116,7 +123,7 @@ spec:
             periodSeconds: 5
             timeoutSeconds: 9
             failureThreshold: 2
-          {{- with .Values.resources }}
+          {{- with $set.resources | default .Values.resources }}
           resources:
             {{- toYaml . | nindent 12 }}
           {{- end }}
@@ -136,7 +143,7 @@ spec:
       volumes:
         - name: config
           configMap:
-            name: {{ $fullname }}
+            name: {{ $set.name }}
         {{- if .Values.tls.enabled }}
         - name: tls
           secret:
@@ -162,7 +169,7 @@ spec:
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
-  name: {{ $fullname }}
+  name: {{ $set.name }}
   labels:
     {{- include "keelson.labels" . | nindent 4 }}
 spec:
@@ -170,4 +177,6 @@ spec:
   selector:
     matchLabels:
       {{- include "keelson.selector" . | nindent 6 }}
-      app.kubernetes.io/component: member
+      app.kubernetes.io/component: {{ $set.component }}
+{{- end }}
+{{- end }}
