@@ -191,7 +191,9 @@ func (a *Archiver) supervise(ctx context.Context) {
 		a.stopWriter()
 	case w.yields(before, s, a.o.Turn()):
 		a.stopWriter()
-		a.wariness, a.yielded, a.progress = min(2*a.patienceFactor(), maxWariness), time.Now(), time.Now()
+		if a.progress = time.Now(); w.tookOver {
+			a.wariness, a.yielded = min(2*a.patienceFactor(), maxWariness), time.Now()
+		}
 	}
 }
 
@@ -222,6 +224,7 @@ func (a *Archiver) patienceFactor() int {
 
 func (a *Archiver) startWriter(ctx context.Context, s *survey) {
 	a.writer = newWriter(a, s)
+	a.writer.tookOver = a.o.Turn() > 0
 	a.setWriter(a.writer)
 	a.writer.start(ctx)
 }

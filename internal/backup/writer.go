@@ -60,6 +60,7 @@ type writer struct {
 	// Only the goroutine of Archiver.Run uses these fields.
 	sightings int
 	sighted   time.Time
+	tookOver  bool // it began although another member had the first turn
 }
 
 // newWriter returns a writer that continues where the backup ends.
