@@ -2,6 +2,7 @@ package clustercmd
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strconv"
@@ -9,6 +10,9 @@ import (
 
 	"github.com/spf13/cobra"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 
 	"github.com/keelson-db/keelson/internal/cli/cmdline"
 )
@@ -95,6 +99,9 @@ func memberPromoteCommand() *cobra.Command {
 	return cmdline.ClientCommand(c, func(ctx context.Context, x *cmdline.Connection, args []string) error {
 		return changeMember(ctx, x, "promoted", args[0], func(ctx context.Context, id uint64) ([]*pb.Member, error) {
 			r, err := x.Client.MemberPromote(ctx, id)
+			if status.Code(err) == codes.FailedPrecondition { // a refusal that etcd does not have, such as that of a read replica
+				return nil, errors.New(rpctypes.ErrorDesc(err))
+			}
 			if err != nil {
 				return nil, err
 			}

@@ -200,6 +200,7 @@ func (r round) qualify(report *Report) {
 			one.Happened = fmt.Sprintf("%s does not answer %s, although a member is connected to it.", one.Members[0], r.self)
 			one.Meaning = "It hangs or is overloaded, or the network between these two is broken. It was not examined."
 			one.Advice, one.Command = "Read its log, and examine it from a machine that reaches all members.", "keelson doctor"
+		case one.Certainty == Possible: // see fromReplicasOnly
 		case inMinority && one.ID == "member-down":
 			one.Certainty = Likely
 		case inMinority && one.ID == "no-leader":

@@ -117,6 +117,7 @@ func Diagnose(f *Facts) *Report {
 	}
 	if !f.aboveDatastore() && f.leader() == nil {
 		withoutLeader(r.Findings)
+		fromReplicasOnly(f, r.Findings)
 	}
 	slices.SortStableFunc(r.Findings, func(a, b Finding) int { return cmp.Compare(a.Severity.rank(), b.Severity.rank()) })
 	return r

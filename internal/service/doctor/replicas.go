@@ -66,6 +66,23 @@ func checkReplicas(f *Facts) (found []Finding) {
 	return found
 }
 
+// fromReplicasOnly qualifies the findings if only read replicas answer, because their whole site may be cut off from working voters.
+func fromReplicasOnly(f *Facts, found []Finding) {
+	if answering := f.answering(); len(answering) == 0 || len(withoutReplicas(answering)) > 0 {
+		return
+	}
+	for i := range found {
+		switch one := &found[i]; one.ID {
+		case "no-leader":
+			one.Certainty, one.Happened = Possible, "Only read replicas answer, and they know no leader."
+			one.Meaning = "The voters are down, or this site is cut off from them and they still serve."
+			one.Advice = "Examine the cluster from the voters' site first. " + one.Advice
+		case "member-down":
+			one.Certainty, one.Meaning = Possible, "It may only be cut off from this site."
+		}
+	}
+}
+
 // connectedTo reports whether another member is connected to a member.
 func (f *Facts) connectedTo(m *Member) bool {
 	return slices.ContainsFunc(f.measured(), func(other *Member) bool { return other != m && other.connected(m) })

@@ -50,6 +50,7 @@ func TestReplicaAsStandby(t *testing.T) {
 	}
 	awaitBackupWriter(t, replica)
 	says(t, 0, []string{"member", "list", near}, "  replica  ")
+	says(t, 1, []string{"member", "promote", replica.Name, near}, "Error: the member is a read replica")
 	says(t, 0, []string{"status", far}, "read replica", "at most")
 	says(t, 0, []string{"backup", "now", file, near + "," + voter.URL()}, "from the read replica")
 	says(t, 0, []string{"backup", "now", file, near}, file+". Restore")
