@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
@@ -77,5 +78,5 @@ func TestReplicaAsStandby(t *testing.T) {
 		t.Fatalf("the first write returns %v, %v", put, err)
 	}
 	says(t, 0, []string{"backup", "now", far}, "is in the backup")
-	says(t, 0, []string{"backup", "list", store}, "1000000003")
+	says(t, 0, []string{"restore", "--dry-run", "--from", store, "--at", time.Now().Format(time.RFC3339Nano)}, "1000000003")
 }
