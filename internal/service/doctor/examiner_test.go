@@ -117,7 +117,7 @@ func TestCallersShareReportsButNotTheLoad(t *testing.T) {
 
 func TestRestartBetweenTwoSamples(t *testing.T) {
 	m := &Member{First: sample(t, -time.Second, fsyncs+`_bucket{le="0.128"} 9`, fsyncs+"_count 9"), Last: sample(t, 0)}
-	if m.between(fsyncs, "").slow() {
+	if slow(m.between(fsyncs, "")) {
 		t.Error("a member without syncs has a slow disk")
 	}
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/keelson-db/keelson/internal/base/units"
 	"github.com/keelson-db/keelson/internal/pb/keelsonpb"
+	"github.com/keelson-db/keelson/internal/service/doctor/histogram"
 )
 
 const (
@@ -20,9 +21,9 @@ const (
 )
 
 // slow reports whether the syncs are those of a slow disk.
-func (d durations) slow() bool {
-	above := d.above(slowSync)
-	return above >= minSlowSyncs && float64(above) >= minSlowShare*float64(d.count)
+func slow(d histogram.Durations) bool {
+	above := d.Above(slowSync)
+	return above >= minSlowSyncs && float64(above) >= minSlowShare*float64(d.Count)
 }
 
 // checkDisks finds disks that are stalled, slow or full.
@@ -39,9 +40,9 @@ func checkDisks(f *Facts) (found []Finding) {
 				Advice:   "Check the disk and its driver on the member's machine. If it does not recover, replace the member; if the cluster has no other member, restore a backup.",
 				Command:  "dmesg --level err,warn | tail",
 			})
-		case now.slow():
+		case slow(now):
 			found = append(found, slowDisk(f, m, now, Certain, "in the last seconds"))
-		case now.count < minSlowSyncs && always.slow() && 2*always.above(slowSync) > always.count:
+		case now.Count < minSlowSyncs && slow(always) && 2*always.Above(slowSync) > always.Count:
 			found = append(found, slowDisk(f, m, always, Possible, "since its start; there were hardly any in the last seconds"))
 		}
 		found = append(found, checkDiskSpace(m)...)
@@ -49,7 +50,7 @@ func checkDisks(f *Facts) (found []Finding) {
 	return found
 }
 
-func slowDisk(f *Facts, m *Member, syncs durations, certainty Certainty, when string) Finding {
+func slowDisk(f *Facts, m *Member, syncs histogram.Durations, certainty Certainty, when string) Finding {
 	meaning := "Writes wait for the disks of a majority, so this follower alone delays none. It would as leader, or after a failure."
 	if f.leader() == m {
 		meaning = "It is the leader: writes wait for its disk, or for those of all other members."
@@ -59,7 +60,7 @@ func slowDisk(f *Facts, m *Member, syncs durations, certainty Certainty, when st
 	return Finding{
 		ID: "disk-slow", Severity: Warning, Certainty: certainty, Members: names([]*Member{m}),
 		Happened: fmt.Sprintf("The disk of %s is slow: %d of %d syncs of the raft log took more than %v, and %v on average, %s.",
-			m, syncs.above(slowSync), syncs.count, slowSync, syncs.mean().Round(time.Millisecond), when),
+			m, syncs.Above(slowSync), syncs.Count, slowSync, syncs.Mean().Round(time.Millisecond), when),
 		Meaning: meaning,
 		Advice: "Find the process that competes for the disk on the member's machine, or stop the member, move its raft log to a faster disk and " +
 			"add --wal-dir to its flags.",

@@ -269,11 +269,11 @@ func checkDistances(f *Facts) (found []Finding) {
 		for i, a := range measured {
 			for _, b := range measured[i+1:] {
 				if a != m && b != m {
-					_, most := a.Last.histogram(roundTrips, hex(b.ID)).shortest()
+					_, most := a.Last.histogram(roundTrips, hex(b.ID)).Shortest()
 					others = max(others, most)
 					continue
 				}
-				if least, _ := a.between(roundTrips, hex(b.ID)).shortest(); own == 0 || least < own {
+				if least, _ := a.between(roundTrips, hex(b.ID)).Shortest(); own == 0 || least < own {
 					own = least
 				}
 			}
