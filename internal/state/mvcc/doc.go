@@ -29,7 +29,7 @@
 // Physical compaction. GC must not remove rows that an open View can read. Views register in the current generation, a
 // reader count. After a compaction is published, GC begins a new generation and waits until the older ones
 // have no readers. Later views cannot read what the compaction removes. A view that is never closed therefore
-// blocks physical compaction, and nothing else.
+// blocks physical compaction, and nothing else. The Rest of a large result reads a snapshot of the engine instead.
 //
 // History for people. GC passes what it removes on to package archive, where nothing of etcd's API reads it. A HistoryView from
 // Store.History reads both, from one snapshot of the engine, and therefore does not block GC.
