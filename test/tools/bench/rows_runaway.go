@@ -6,7 +6,6 @@ import (
 	"os"
 	"os/exec"
 	"slices"
-	"strings"
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -60,9 +59,8 @@ func runawayGroup() group {
 
 // measureRunaways measures each row with a new store. A product without a limit would exhaust the machine in the tenfold row.
 func measureRunaways(ctx context.Context, r *run, p product) (block, error) {
-	help, _ := exec.CommandContext(ctx, p.binary, "--help").CombinedOutput() // the exit code differs between products
 	var flags []string
-	if strings.Contains(string(help), "--memory-limit") {
+	if exec.CommandContext(ctx, p.binary, runawayLimit, "--version").Run() == nil { // an unknown flag is an error
 		flags = []string{runawayLimit}
 	}
 	found := block{}
