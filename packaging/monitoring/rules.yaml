@@ -31,7 +31,7 @@ groups:
         # Other members count as well, because a pod that does not exist is no target of Prometheus. Read replicas are left
         # out; members of earlier releases have no metric for them.
         expr: >-
-          sum by (job) (up{job=~".*keelson.*"} unless on (job, instance) keelson_read_replica{job=~".*keelson.*"} == 1)
+          sum by (job) (up{job=~".*keelson.*"} - keelson_read_replica{job=~".*keelson.*"} or up{job=~".*keelson.*"})
           < max by (job) (
             sum by (job, instance) (etcd_network_known_peers{job=~".*keelson.*"}) - sum by (job, instance) (keelson_read_replicas{job=~".*keelson.*"})
             or sum by (job, instance) (etcd_network_known_peers{job=~".*keelson.*"})
@@ -49,8 +49,8 @@ groups:
 
       - alert: KeelsonMemberWithoutLeader
         expr: >-
-          etcd_server_has_leader{job=~".*keelson.*"} == 0 and on (job) max by (job) (etcd_server_has_leader{job=~".*keelson.*"}) == 1
-          unless on (job, instance) keelson_read_replica{job=~".*keelson.*"} == 1
+          (etcd_server_has_leader{job=~".*keelson.*"} + keelson_read_replica{job=~".*keelson.*"} or etcd_server_has_leader{job=~".*keelson.*"}) == 0
+          and on (job) max by (job) (etcd_server_has_leader{job=~".*keelson.*"}) == 1
         for: 5m
         labels:
           severity: warning
