@@ -79,6 +79,33 @@ func TestBadDay(t *testing.T) {
 	p.picture("own-dead")
 }
 
+// TestReadReplica watches a read replica lose the leader, from both sides.
+func TestReadReplica(t *testing.T) {
+	findBrowser(t)
+	c := harness.StartCluster(t, harness.ClusterConfig{Size: 1, Proxied: true})
+	voter, replica := c.Members[0], c.JoinReplica(t)
+	c.Start(t, replica)
+	p := openPage(t, voter.URL())
+	p.do(chromedp.Navigate(voter.URL() + "/ui/"))
+	p.see("1 of 1 in step")
+	p.see("Healthy")
+	p.pictures("replica")
+
+	c.Proxy.BreakBoth(voter.Index, replica.Index, harness.Fault{Cut: true})
+	p.see("replica-down")
+	p.see("0 of 1 in step")
+	p.see("1 of 1 voter")
+	p.await(`!document.querySelector(".banner")`)
+	p.press("Cluster")
+	p.see("read replica")
+
+	p.do(chromedp.Navigate(replica.URL() + "/ui/#/cluster/"))
+	p.see("cut off, up to")
+	p.see("Only read replicas answer")
+	p.seeNot("The quorum is lost")
+	p.picture("replica-cut-off")
+}
+
 // TestLoadCoversTheCluster writes through one member and looks at another one.
 func TestLoadCoversTheCluster(t *testing.T) {
 	findBrowser(t)

@@ -20,6 +20,7 @@ function quorumTile(examination) {
   const { all, up, needed } = votes(examination);
   const leader = members.find((m) => m.leader && m.answers);
   const spare = up - needed;
+  if (up === 0 && members.some((m) => m.read_replica && m.answers)) return tile("Quorum", "critical", "Unknown", "No voter answers this read replica.");
   const silent = members.filter((m) => !m.answers && !m.read_replica).map((m) => m.name);
   return tile("Quorum", spare < 0 || !leader ? "critical" : up < all ? "warning" : "good", `${up} of ${all} ${all === 1 ? "voter" : "voters"}`,
     spare < 0 ? `Lost: ${needed} are needed.` : `${leader ? `${leader.name} leads.` : "No leader answers."} Survives ${spare || "no"} ${spare > 1 ? "failures" : "failure"}.`,
