@@ -138,6 +138,16 @@ func checkBackupGap(f *Facts, store string) []Finding {
 }
 
 func checkBackupProof(f *Facts, store string) []Finding {
+	writer := slices.IndexFunc(f.Members, func(m *Member) bool { return m.backup(store).Writing })
+	wanted := slices.ContainsFunc(f.Members, func(m *Member) bool { return m.backup(store).VerifyIntervalMs > 0 })
+	if wanted && writer >= 0 && f.Members[writer].backup(store).VerifyIntervalMs == 0 {
+		return []Finding{{
+			ID: "backup-unproven", Severity: Warning, Certainty: Certain, Members: names(f.Members[writer : writer+1]),
+			Happened: fmt.Sprintf("%s writes the continuous backup in %s, and lacks the --backup-verify that other members have.", f.Members[writer], store),
+			Meaning:  "Only the member that writes the backup restores it for a check, so no check takes place.",
+			Advice:   "Start all members that have --backup with the same --backup-verify, including read replicas.",
+		}}
+	}
 	for _, m := range f.Members {
 		b := m.backup(store)
 		proven, interval := time.UnixMilli(b.ProvenMs), time.Duration(b.VerifyIntervalMs)*time.Millisecond

@@ -46,6 +46,10 @@ func replicaCases(t *testing.T) []ruleCase {
 			disconnected(f, &keelsonpb.ReplicaStatus{CutOff: true}).Status.Leader = 0
 			f.Members = []*Member{silence(f.Members[0]), f.Members[3]}
 		}, "no-leader critical possible ; member-down warning possible m1; replica-cut-off warning certain m4", "Only read replicas answer"},
+		{"replica writes the backup without checks", func(f *Facts) {
+			f.Members[0].Backups = []*keelsonpb.BackupStatus{{Store: "s3://b", VerifyIntervalMs: 1000}}
+			addReplica(t, f, nil).Backups = []*keelsonpb.BackupStatus{{Store: "s3://b", Writing: true}}
+		}, "backup-unproven warning certain m4", "lacks the --backup-verify"},
 		{"replica is down", func(f *Facts) { silence(disconnected(f, nil)) }, "replica-down warning likely m4", "m4 is down or cut off: connection refused."},
 		{"replica joins", func(f *Facts) { silence(disconnected(f, nil)).Name = "" }, "replica-down warning likely 4", "has not finished joining"},
 		{"replica behind a firewall", func(f *Facts) { silence(addReplica(t, f, nil)) }, "member-unreachable-from-here warning likely m4", "is connected to"},
