@@ -35,6 +35,7 @@ var (
 	p50Feeding    = metric{name: "voters' p50 with", unit: "µs", ownFigure: true}
 	p99Alone      = metric{name: "voters' p99 without", unit: "µs", ownFigure: true}
 	p99Feeding    = metric{name: "voters' p99 with", unit: "µs", ownFigure: true}
+	typicalTurn   = metric{name: "the same for the median turn", ownFigure: true}
 	withToWithout = metric{name: "with ÷ without", ownFigure: true}
 )
 
@@ -47,7 +48,7 @@ func replicaGroup() group {
 			{id: "replicawatch", title: load + number(replicaWatchers) + " watchers on two read replicas",
 				metrics: []metric{leaderAlone, leaderFeeding, withToWithout, replicaCPU, replicaMemory, replicaEvents}},
 			{id: "replicafar", title: load + "a read replica " + farRoundTrip.String() + " away",
-				metrics: []metric{p50Alone, p50Feeding, p99Alone, p99Feeding, withToWithout}},
+				metrics: []metric{p50Alone, p50Feeding, p99Alone, p99Feeding, withToWithout, typicalTurn}},
 		},
 		measure: func(ctx context.Context, r *run, p product) (block, error) {
 			found := block{}
@@ -229,18 +230,22 @@ func (r *replicaRun) measureFar(ctx context.Context) (figures, error) {
 			return nil, err
 		}
 		var sums [2]measurement
+		var turns [2][]float64
 		for range 3 * r.duration / farTurn {
 			for i, one := range []*replicaRun{r, feeding} {
 				m, err := one.load.measure(ctx, one.voters, farTurn, replicaRate)
 				if err != nil {
 					return nil, err
 				}
+				turns[i] = append(turns[i], m.figures()[p99.name])
 				sums[i].merge(m)
 			}
 		}
+		r.logf("replica: p99 of each turn in µs, without: %.0f; with: %.0f", turns[0], turns[1])
 		without, f := sums[0].figures(), sums[1].figures()
 		f[p50Alone.name], f[p50Feeding.name] = without[p50.name], f[p50.name]
 		f[p99Alone.name], f[p99Feeding.name], f[withToWithout.name] = without[p99.name], f[p99.name], f[p99.name]/without[p99.name]
+		f[typicalTurn.name] = median(turns[1]) / median(turns[0])
 		return f, r.voters.await("keep the far replica current", func() error { _, err := far.revision(); return err })
 	})
 }
