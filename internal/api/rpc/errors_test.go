@@ -42,6 +42,7 @@ var grpcErrorCases = []struct {
 	{replication.ErrTimeoutLeaderFail, codes.Unavailable, "etcdserver: request timed out, possibly due to previous leader failure"},
 	{errApplyTimeout, codes.Unavailable, "etcdserver: request timed out, waiting for the applied index took too long"},
 	{errConnectionLost, codes.Unavailable, "etcdserver: request timed out, possibly due to connection lost"},
+	{replication.ErrCutOff, codes.Unavailable, "etcdserver: no leader"},
 	{replication.ErrNotLeader, codes.FailedPrecondition, "etcdserver: not leader"},
 	{replica.ErrBadLeaderTransferee, codes.FailedPrecondition, "etcdserver: bad leader transferee"},
 	{replication.ErrLevelTooLow, codes.FailedPrecondition, "etcdserver: not capable"},

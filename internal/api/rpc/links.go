@@ -54,8 +54,8 @@ func (l links) explainTimeout(err error, start time.Time) error {
 	case leader == 0:
 		return err
 	case leader == l.self:
-		voters := slices.DeleteFunc(l.members.List(), func(m membership.Member) bool { return m.Learner })
-		if l.countConnected(voters, start) >= quorum(len(voters)) {
+		counted := slices.DeleteFunc(l.members.List(), func(m membership.Member) bool { return m.Replica })
+		if l.countConnected(counted, start) >= quorum(len(counted)) {
 			return err
 		}
 	case l.connected(leader, start):
