@@ -47,10 +47,5 @@ func (r report) sizing() string {
 		text += fmt.Sprintf("- **Network:** %s MB/s per follower for pod updates; %s: %s MB/s.\n",
 			number(sent.A*podShare*plannedWrites/1e6), r.B, number(sent.B*podShare*plannedWrites/1e6))
 	}
-	for _, p := range r.pairsOf("big") {
-		text += fmt.Sprintf("- **A member** starts in %s s and needs at most %s MiB to load the pods, scaled from %g GB.\n",
-			number(p.A["bigstart"][bigTime.name]*data/r.gigabytes),
-			number(p.A["bigload"][peakResident.name]*max(1, data/r.gigabytes)), r.gigabytes)
-	}
-	return text
+	return text + "- **A member's** memory and start grow with its keys: see [the figures for larger stores](../internals/decisions/storage.md#larger-stores).\n"
 }
