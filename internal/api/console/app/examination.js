@@ -26,7 +26,8 @@ function findingsBanner(examination) {
   if (!urgent.length) return undefined;
   const [worst, ...others] = urgent;
   const { all, up, needed } = votes(examination);
-  const title = up < needed && worst.id === "no-leader" && worst.certainty !== "possible" ? `The quorum is lost: ${up} of ${all} voters ${up === 1 ? "answers" : "answer"}.` : worst.happened;
+  const lost = up < needed && ["no-leader", "member-down"].includes(worst.id) && worst.severity === "critical" && worst.certainty !== "possible";
+  const title = lost ? `The quorum is lost: ${up} of ${all} voters ${up === 1 ? "answers" : "answer"}.` : worst.happened;
   return h("div", { class: `banner ${worst.severity}` }, h("p", {}, h("strong", {}, title), " ", worst.meaning),
     h("p", {}, h("strong", {}, "What to do: "), worst.advice, " ", h("a", { href: "#/health/" }, others.length ? `Details and ${others.length} more` : "Details")));
 }
