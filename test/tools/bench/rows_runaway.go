@@ -52,7 +52,11 @@ func runawayRows() []runawayRow {
 func runawayGroup() group {
 	g := group{name: "runaway", sheet: sheetResources, measure: measureRunaways, maxPairs: startPairs}
 	for _, one := range runawayRows() {
-		g.rows = append(g.rows, row{id: one.id, title: one.title, metrics: []metric{peakMem, worstWrite, failedWrites, runawayCalls}})
+		metrics := []metric{peakMem, worstWrite, failedWrites, runawayCalls}
+		for i := range metrics {
+			metrics[i].ownFigure = one.times > 1 // the other product may not take part
+		}
+		g.rows = append(g.rows, row{id: one.id, title: one.title, metrics: metrics})
 	}
 	return g
 }
