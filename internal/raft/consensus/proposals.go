@@ -325,9 +325,23 @@ func (c *Core) expireProposals() {
 // as large as possible, costs one sync and one message each way, and the next batch carries its commit index.
 const pipelineDivisor = 10
 
+// awaitsOwnDisk reports whether a follower holds its commands back for an append, so that more can join them. The wait is bounded,
+// because a follower that the leader keeps busy always has an append under way.
+func (c *Core) awaitsOwnDisk() bool {
+	if c.inflightAppends == 0 || len(c.proposals.queue) == 0 {
+		return false
+	}
+	due := c.proposals.queue[0].QueuedAt.Add(c.config.Heartbeat / pipelineDivisor)
+	if !c.now.Before(due) {
+		return false
+	}
+	c.wakeAt(due)
+	return true
+}
+
 // propose turns queued commands into entries, unless a batch is in flight: commands that arrive meanwhile form
 // the next one. A leader waits for the quorum or, if that takes long, for its own disk, whichever is first, so
-// that a leader with the slowest disk does not delay the others. A follower waits for its disk.
+// that a leader with the slowest disk does not delay the others. A follower waits briefly for its disk.
 func (c *Core) propose() {
 	// Read raft's current state instead of the view: a proposal is recorded with the term in which it is made.
 	s := c.node.BasicStatus()
@@ -339,7 +353,7 @@ func (c *Core) propose() {
 		return
 	}
 	switch {
-	case !leads && (c.inflightAppends > 0 || c.unreachable == s.Lead):
+	case !leads && (c.unreachable == s.Lead || c.awaitsOwnDisk()):
 		return
 	case leads && !allCommitted:
 		if c.inflightAppends > 0 {

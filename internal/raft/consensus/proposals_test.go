@@ -222,3 +222,23 @@ func TestQueueWithoutLeader(t *testing.T) {
 		t.Error("the proposal was not proposed when there was a leader")
 	}
 }
+
+func TestFollowerWithBusyDiskForwards(t *testing.T) {
+	c := newCluster(t, 1, 2, 3)
+	c.run(5 * election)
+	leader := c.leader()
+	follower := c.members[leader%3+1]
+	follower.holdAppends = true
+	c.put(leader, "keeps the disk busy")
+	c.step()
+	p := c.put(leader%3+1, "waits")
+	if c.step(); p.proposed() {
+		t.Error("the command was forwarded without waiting for others")
+	}
+	if wake := follower.last.WakeAt.Sub(c.now); wake != heartbeat/pipelineDivisor {
+		t.Errorf("the follower wakes in %v", wake)
+	}
+	if c.run(heartbeat / pipelineDivisor); !p.proposed() {
+		t.Error("the command waits as long as the disk is busy")
+	}
+}
