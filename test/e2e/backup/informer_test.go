@@ -199,6 +199,8 @@ func TestInformersSurviveRestores(t *testing.T) {
 		m.Wipe(t)
 		keelson("restore", "--from", url, "--revision", fmt.Sprint(now.Header.Revision), "--bump-revision", "1000000", "--mark-compacted",
 			"--name", m.Name, "--data-dir", m.Dir, "--initial-advertise-peer-urls", m.AdvertisedURL(), "--initial-cluster", strings.Join(founders, ","))
+	}
+	for _, m := range c.Members { // only now, because two of them begin a second backup
 		c.Launch(t, m)
 	}
 	for _, i := range informers {
