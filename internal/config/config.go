@@ -40,8 +40,8 @@ const (
 const (
 	// DefaultQuotaBytes is the quota for --quota-backend-bytes=0, in bytes.
 	DefaultQuotaBytes = 2 << 30
-	// suggestedQuotaBytes is the quota in bytes above which a member warns: the largest store that is measured.
-	suggestedQuotaBytes = 32 << 30
+	// suggestedQuotaBytes is the quota in bytes above which etcd warns.
+	suggestedQuotaBytes = 8 << 30
 	// suggestedRequestBytes is the request size in bytes above which etcd warns.
 	suggestedRequestBytes = 10 << 20
 	// minProgressInterval is the shortest interval of progress notifications.
