@@ -183,6 +183,9 @@ func (c *Core) startAppend(m *raftpb.Message) {
 	if n := len(entries); n > 0 {
 		c.inflightAppends++
 		c.appendedIndex = entries[n-1].GetIndex()
+		size := dataBytes(entries)
+		c.inflightBytes += size
+		c.stepDown.bytesBehind += size
 		for _, e := range entries {
 			if e.GetType() == raftpb.EntryConfChange {
 				c.lastChangeIndex = e.GetIndex()
@@ -220,6 +223,7 @@ func (c *Core) Appended(now time.Time, a *Append) {
 	c.setTime(now)
 	if n := len(a.Entries); n > 0 {
 		c.inflightAppends--
+		c.inflightBytes -= dataBytes(a.Entries)
 		if last := a.Entries[n-1].GetIndex(); last > c.committed.Index && len(c.proposals.waiting) > 0 {
 			c.appendTimes = append(c.appendTimes, appendTime{last, now.Sub(a.At)})
 		}
@@ -231,4 +235,11 @@ func (c *Core) Appended(now time.Time, a *Append) {
 		c.releaseHold()
 	}
 	c.stepOwn(a.responses)
+}
+
+func dataBytes(entries []*raftpb.Entry) (sum int64) {
+	for _, e := range entries {
+		sum += int64(len(e.GetData()))
+	}
+	return sum
 }

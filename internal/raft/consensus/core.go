@@ -83,6 +83,7 @@ type Core struct {
 	hold            hold
 	lastAck         lastAck        // the last acknowledgement that this member has sent
 	inflightAppends int            // appends of entries in flight
+	inflightBytes   int64          // of their entries
 	appendedIndex   uint64         // index of the last entry in an Append
 	appendTimes     []appendTime   // of entries that are not committed yet
 	lastChangeIndex uint64         // index of the last membership change in an Append under this leader

@@ -17,6 +17,9 @@ const (
 	// slowLogDivisor bounds how long a leader's log may lie behind the commit index before the leader transfers
 	// leadership: an election timeout divided by this. An ordinary pause of a disk is shorter.
 	slowLogDivisor = 4
+	// busyLogBytesPerSecond is the rate from which a log that lies behind is busy rather than slow. Each entry extends the bound of
+	// slowLogDivisor by its time at this rate, or bulk writes would pass leadership to a member that is just as busy.
+	busyLogBytesPerSecond = 4 << 20
 	// stallTimeouts is how many election timeouts a write to the log or applying a group of entries may
 	// take before health checks fail. A leader whose log is stalled steps down then.
 	stallTimeouts = 2
@@ -51,6 +54,7 @@ func (w Work) Stalled(election time.Duration) error {
 // stepDownMonitor tracks the conditions under which this leader gives up leadership.
 type stepDownMonitor struct {
 	behindSince     time.Time       // since when the log has lacked entries that the other members have committed
+	bytesBehind     int64           // of the entries that the log had to write since then
 	lastTransfer    time.Time       // when leadership was last transferred
 	muted           bool            // this leader sends no heartbeats and appends, so that the others elect a leader
 	removalTransfer time.Time       // when leadership was last transferred because this leader is to be removed
@@ -114,9 +118,10 @@ func (c *Core) diskIsSlow() bool {
 		return false
 	}
 	if m.behindSince.IsZero() {
-		m.behindSince = c.now
+		m.behindSince, m.bytesBehind = c.now, c.inflightBytes
 	}
-	return c.now.Sub(m.behindSince) > c.config.Election/slowLogDivisor
+	busy := time.Duration(m.bytesBehind) * (time.Second / busyLogBytesPerSecond)
+	return c.now.Sub(m.behindSince) > c.config.Election/slowLogDivisor+busy
 }
 
 // mayTransfer reports whether the last transfer of leadership is long enough ago for the next one.

@@ -3,6 +3,8 @@ package consensus
 import (
 	"testing"
 	"time"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 )
 
 // TestPauseIsNotBlamedOnDiskOrPeers pauses all members for a minute, as a frozen virtual machine does, while the leader's
@@ -31,5 +33,24 @@ func TestPauseIsNotBlamedOnDiskOrPeers(t *testing.T) {
 	c.run(election)
 	if leader.core.stepDown.lastTransfer.IsZero() {
 		t.Error("the leader stays although its log stays behind")
+	}
+}
+
+// TestBulkWritesAreNotBlamedOnDisk holds the leader's log back while it has a second's worth of large entries to write.
+func TestBulkWritesAreNotBlamedOnDisk(t *testing.T) {
+	c := newCluster(t, 1, 2, 3)
+	c.run(3 * time.Second)
+	id := c.leader()
+	leader := c.members[id]
+	leader.holdAppends = true
+	const puts = 4
+	for range puts {
+		c.propose(id, &pb.PutRequest{Key: []byte("k"), Value: make([]byte, busyLogBytesPerSecond/puts)})
+	}
+	if c.run(time.Second); leader.core.stepDown.behindSince.IsZero() || !leader.core.stepDown.lastTransfer.IsZero() {
+		t.Fatalf("the leader is not behind, or transfers leadership already: %+v", leader.core.stepDown)
+	}
+	if c.run(election / 2); leader.core.stepDown.lastTransfer.IsZero() {
+		t.Error("the leader stays although its log is slower than a busy one")
 	}
 }
