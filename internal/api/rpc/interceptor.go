@@ -10,8 +10,6 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"google.golang.org/grpc"
-	"google.golang.org/grpc/metadata"
-	"google.golang.org/grpc/peer"
 	"google.golang.org/grpc/status"
 
 	"github.com/keelson-db/keelson/internal/api/audit"
@@ -29,6 +27,7 @@ type interceptor struct {
 	log           *slog.Logger
 	audit         *audit.Log    // nil if there is none
 	slowThreshold time.Duration // requests that take longer are logged; 0 logs none
+	slowLines     *slowLines
 	leader        func() uint64 // 0 if there is none
 	streams       *leaderStreams
 	usage         *usageRecorder
@@ -144,60 +143,3 @@ func (s *countedStream) SendMsg(out any) error {
 	}
 	return err
 }
-
-// logSlowWhenSent postpones the check for slowness of a request with a large response until the transport has
-// sent that response. It returns false if the response is not large, and the caller must check.
-func (i *interceptor) logSlowWhenSent(trace *requestTrace, full string, start time.Time, in, out any) bool {
-	encoded, ok := out.(interface{ WhenSent(func()) bool })
-	if !ok {
-		return false
-	}
-	started := time.Now()
-	return encoded.WhenSent(func() {
-		trace.durations[stepSend] = time.Since(started)
-		if took := time.Since(start); took > i.slowThreshold {
-			i.logSlow(trace, full, took, in, nil)
-		}
-	})
-}
-
-// logSlow logs a slow request: its client, its keys and where its time went. It logs no values, because they
-// may be secret or large.
-func (i *interceptor) logSlow(trace *requestTrace, full string, took time.Duration, in any, err error) {
-	attrs := []slog.Attr{slog.String("method", full), slog.Duration("took", took), slog.Duration("expected", i.slowThreshold)}
-	attrs = append(attrs, trace.attrs(took, i.pauses.During(took))...)
-	attrs = append(attrs, callerAttrs(trace)...)
-	switch in := in.(type) {
-	case *pb.RangeRequest:
-		attrs = append(attrs, slog.String("key", truncateForLog(in.Key)), slog.String("range_end", truncateForLog(in.RangeEnd)),
-			slog.Int64("limit", in.Limit), slog.Int64("revision", in.Revision))
-	case *pb.PutRequest:
-		attrs = append(attrs, slog.String("key", truncateForLog(in.Key)), slog.Int("value_bytes", len(in.Value)))
-	case *pb.DeleteRangeRequest:
-		attrs = append(attrs, slog.String("key", truncateForLog(in.Key)), slog.String("range_end", truncateForLog(in.RangeEnd)))
-	case *pb.TxnRequest:
-		attrs = append(attrs, slog.Int("compares", len(in.Compare)), slog.Int("success", len(in.Success)), slog.Int("failure", len(in.Failure)))
-	}
-	if err != nil {
-		attrs = append(attrs, slog.String("error", err.Error()))
-	}
-	i.log.LogAttrs(trace, slog.LevelWarn, "request took too long", attrs...)
-}
-
-// callerAttrs returns the address of the client, for the log.
-func callerAttrs(ctx context.Context) (attrs []slog.Attr) {
-	if p, ok := peer.FromContext(ctx); ok {
-		attrs = append(attrs, slog.String("remote", p.Addr.String()))
-	}
-	// The JSON gateway sets this header to its client's address. Any client can set it too, so it is not
-	// reliable.
-	if via := metadata.ValueFromIncomingContext(ctx, "x-forwarded-for"); len(via) > 0 {
-		attrs = append(attrs, slog.String("forwarded_for", truncateForLog([]byte(via[0]))))
-	}
-	return attrs
-}
-
-// maxLoggedBytes is how many bytes of a key are logged.
-const maxLoggedBytes = 256
-
-func truncateForLog(key []byte) string { return string(key[:min(len(key), maxLoggedBytes)]) }
