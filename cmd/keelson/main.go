@@ -102,6 +102,9 @@ func serve(ctx context.Context, name string, args []string, joins bool) int {
 	if os.Getenv("GOMEMLIMIT") == "" {
 		go budget.NewPlan(c.MemoryLimit).LimitRuntime(ctx)
 	}
+	if os.Getenv("GOGC") == "" {
+		go budget.LimitGrowth(ctx)
+	}
 
 	var welcome string
 	if name != etcdName && isNew(c.DataDir) && writer.IsInteractive() && logging.IsTerminal(os.Stdout) {

@@ -3,8 +3,6 @@ package budget
 import (
 	"context"
 	"math"
-	"runtime/debug"
-	"runtime/metrics"
 	"time"
 
 	"github.com/keelson-db/keelson/internal/base/ctxtime"
@@ -61,29 +59,4 @@ func (b *Budget) Run(ctx context.Context) error {
 		}
 	}
 	return nil
-}
-
-// LimitRuntime makes the garbage collector keep the whole process below the limit until the context is done. Only a program
-// that is nothing but a member may call it.
-func (p Plan) LimitRuntime(ctx context.Context) {
-	for ok, set := true, int64(0); ok; ok = ctxtime.Sleep(ctx, checkInterval) {
-		if want := p.runtimeLimit(runtimeMemory()); want != set {
-			debug.SetMemoryLimit(want) // stops the world
-			set = want
-		}
-	}
-}
-
-// runtimeMemory returns the bytes of the live heap, and those of stacks, fragmentation and the runtime's tables.
-func runtimeMemory() (live, overhead int64) {
-	samples := []metrics.Sample{
-		{Name: "/gc/heap/live:bytes"},
-		{Name: "/memory/classes/total:bytes"},
-		{Name: "/memory/classes/heap/objects:bytes"},
-		{Name: "/memory/classes/heap/free:bytes"},
-		{Name: "/memory/classes/heap/released:bytes"},
-	}
-	metrics.Read(samples)
-	bytes := func(i int) int64 { return int64(samples[i].Value.Uint64()) }
-	return bytes(0), bytes(1) - bytes(2) - bytes(3) - bytes(4)
 }

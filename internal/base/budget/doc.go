@@ -8,7 +8,7 @@
 // then among the connections of one. A modest share of a connection that holds little passes the queue in a lane of its own.
 //
 // Goroutines: while work waits, Budget.Run shrinks the shares of slow clients or moves them to their pool's reserve, and when that
-// is full it drops the clients that neither read nor send. LimitRuntime steers the garbage collector.
+// is full it drops the clients that neither read nor send. LimitRuntime and LimitGrowth steer the garbage collector.
 //
 // Invariants: work holds at most one share of a pool, and waits for Requests before Reads, so waiting cannot deadlock. A
 // share that is larger than its pool is granted when it is the only one. A pool's mutex is not held while a Peer is called.
