@@ -20,6 +20,9 @@ const (
 	requestCopies = 4
 	// httpCopies is how often the body of an HTTP request or response is in memory, on its way between JSON and gRPC.
 	httpCopies = 6
+	// pageBytes is how much of a range in chunks an HTTP request gathers for its response. It counts for all of that once it has
+	// gathered gatheredBytes, because it cannot give them up to wait for more.
+	pageBytes, gatheredBytes = 4 << 20, 128 << 10
 	// requestHoldTime is how long a request counts at most. One that takes longer, such as a campaign, waits for something
 	// else than the member, and must not block the pool.
 	requestHoldTime = 15 * time.Second
@@ -86,7 +89,11 @@ func (g *Gate) Request(ctx context.Context, bytes int) error {
 		return nil
 	}
 	o := g.origin(ctx)
-	share, err := g.budget.Requests.Acquire(ctx, o.client, min(requestCopies*int64(bytes), g.budget.Requests.Largest()))
+	acquire := g.budget.Requests.Acquire
+	if bytes <= budget.SmallBytes { // its call counts for it
+		acquire = g.budget.Requests.Await
+	}
+	share, err := acquire(ctx, o.client, min(requestCopies*int64(bytes), g.budget.Requests.Largest()))
 	if err != nil {
 		return err
 	}
@@ -107,7 +114,8 @@ type Reading struct {
 	used     int64         // the part of size that the read has asked for
 	attempts int           // calls of Reserve; a second one shows that the response needs more than a turn
 	waited   time.Duration
-	paced    bool // the response can be sent in parts
+	sent     int64 // bytes of earlier chunks
+	paced    bool  // the response can be sent in parts
 }
 
 // Reading begins a response that is in memory copies times. The caller ends it with Release or KeepUntilSent.
@@ -133,10 +141,29 @@ func (r *Reading) Cover(bytes int64) bool {
 		return true
 	}
 	r.locate()
-	if r.used = bytes * r.copies; r.used <= r.size {
+	r.used = bytes * r.copies
+	if page := r.page(bytes); page >= r.used {
+		r.used = page
+		return page <= r.size || r.grow(page)
+	}
+	if r.used <= r.size {
 		return true
 	}
 	return r.grow(max(r.used, min(r.used+r.used/4, r.gate.budget.Reads.Largest())))
+}
+
+// page returns the share of an HTTP request that gathers chunks and is now reading this many bytes, or 0.
+func (r *Reading) page(bytes int64) int64 {
+	if r.origin.exchange == nil || r.sent == 0 || r.sent+bytes < gatheredBytes {
+		return 0
+	}
+	return min(pageBytes*r.copies, r.gate.budget.Reads.Capacity())
+}
+
+// NextChunk is Release after a chunk of this many bytes, which another one follows.
+func (r *Reading) NextChunk(sent int64) {
+	r.Release()
+	r.sent += sent
 }
 
 // grow makes the share this large if that takes no waiting.
@@ -169,7 +196,7 @@ func (r *Reading) Reserve(bytes int64) (err error) {
 	defer func(start time.Time) { r.waited += time.Since(start) }(time.Now())
 	if r.share, err = pool.Acquire(r.ctx, r.origin.client, want); err == nil {
 		r.size, r.used = want, want
-	} else if errors.Is(err, budget.ErrBusy) {
+	} else if errors.Is(err, budget.ErrBusy) || errors.Is(err, budget.ErrTooLarge) {
 		ctxtime.Sleep(r.ctx, grpchttp2.RefusalDelay)
 	}
 	return err

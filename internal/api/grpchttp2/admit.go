@@ -1,6 +1,7 @@
 package grpchttp2
 
 import (
+	"bytes"
 	"context"
 	"net/http"
 	"time"
@@ -24,15 +25,20 @@ const (
 const (
 	// RefusalDelay is how long a refusal takes. Clients repeat a call at once, and thousands of them would leave no time for any other work.
 	RefusalDelay = 250 * time.Millisecond
+	// refusalGap is the time between two refusals on one connection, as long as none takes more than maxRefusalDelay.
+	refusalGap      = 5 * time.Millisecond
+	maxRefusalDelay = 2 * time.Second
 	// maxUncounted is how many calls of a connection may wait for their refusal outside its tally. Further ones get it at once.
 	maxUncounted = 1024
 )
 
-// heldBack reports whether the call has to wait for Options.Admit, and asks when the length of a large request is known. Until
+// heldBack reports whether the call has to wait for Options.Admit, and asks when the length of the request is known. Until
 // the answer, the stream's window does not grow and the handler does not start. The lock is held.
 func (k *call) heldBack() bool {
-	if k.in.firstLen > maxStartedBytes && k.admission == notAsked && !k.started && !k.in.tooLong() && k.conn.server.options.Admit != nil {
-		k.admission, k.large = asking, true
+	undecided := k.in.firstLen > 0 && k.admission == notAsked && !k.started && !k.in.tooLong() && k.conn.server.options.Admit != nil
+	if undecided && (k.in.firstLen > maxStartedBytes || !k.joinBacklog()) {
+		k.admission, k.asked = asking, true
+		k.borrowed = bytes.Clone(k.borrowed) // the read buffer is about to be reused
 		k.conn.server.workers.run(admitTask{k, k.in.firstLen})
 	}
 	return k.admission == asking || k.admission == refused
@@ -60,16 +66,26 @@ func (c *conn) admitCall(k *call) {
 	c.startCall(k)
 }
 
-// refuse discards what a call has received and will receive, and ends it after RefusalDelay. The lock is held.
+// refuse discards what a call has received and will receive, and ends it after a delay. The lock is held.
 func (k *call) refuse(st *status.Status) {
 	k.admission = refused
 	k.in.free()
-	time.AfterFunc(RefusalDelay, func() {
+	time.AfterFunc(k.conn.refusals.delay(time.Now()), func() {
 		k.conn.out.Lock()
 		k.end(st, false)
 		k.conn.out.flushAsync()
 		k.cancel()
 	})
+}
+
+// refusals spaces the refusals of a connection, so that more callers do not repeat their calls more often.
+type refusals struct{ last time.Time }
+
+// delay returns how long the next refusal takes.
+func (r *refusals) delay(now time.Time) time.Duration {
+	delay := min(max(r.last.Sub(now), 0)+refusalGap, maxRefusalDelay)
+	r.last = now.Add(delay)
+	return max(delay, RefusalDelay)
 }
 
 // admitTask waits until a call is admitted, and lets it go on.

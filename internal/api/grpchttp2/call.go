@@ -23,7 +23,7 @@ type call struct {
 	compressor   encoding.Compressor // nil without compression
 	sendEncoding string              // "" without compression
 
-	large bool // the request has to be admitted; used only by the goroutine that reads
+	asked bool // the request has to be admitted; used only by the goroutine that reads
 
 	// The connection's lock guards the fields below.
 
@@ -43,10 +43,11 @@ type call struct {
 	canSend    notify.Wakeup // nil until a sender waits
 	canReceive notify.Wakeup // nil until a receiver waits
 
-	admission admission
-	uncounted bool   // the tally of the connection had no room
-	sentBytes int64  // of all messages
-	writeSeen uint64 // output.writes at the last call of Progress
+	admission  admission
+	backlogged int    // bytes of the request in the backlog
+	uncounted  bool   // the tally of the connection had no room
+	sentBytes  int64  // of all messages
+	writeSeen  uint64 // output.writes at the last call of Progress
 
 	requestReceived bool // the request message was received, in a call that has only one
 	stream          stream

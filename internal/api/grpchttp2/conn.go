@@ -62,8 +62,10 @@ type conn struct {
 	activeStreams int              // calls that count against MaxConcurrentStreams
 	tally         *budget.Tally    // of the same calls
 	uncounted     int              // those of them that the tally has refused
-	abandoned     int              // calls whose stream has ended while their handler still runs
-	lastID        uint32           // the highest stream ID that the client has opened
+	backlog       backlog
+	refusals      refusals
+	abandoned     int    // calls whose stream has ended while their handler still runs
+	lastID        uint32 // the highest stream ID that the client has opened
 	recentResets  [maxRecentResets]uint32
 	nextReset     int
 
@@ -232,6 +234,7 @@ func (c *conn) closeStream(k *call) {
 // releaseStream stops counting a call whose stream has ended and whose handler has returned. The lock is held.
 func (c *conn) releaseStream(k *call) {
 	c.activeStreams--
+	k.leaveBacklog()
 	if k.uncounted {
 		c.uncounted--
 	} else {

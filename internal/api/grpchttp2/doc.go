@@ -50,10 +50,11 @@
 //   - frames, headers and settings: maxFrameBytes, maxHeaderListBytes, maxContinuations, maxSettings
 //   - messages: Options.MaxRecvBytes and MaxSendBytes
 //   - data that a client may send before it is read: streamWindow, connWindow; a larger request waits for Options.Admit
+//   - small requests in progress, beyond which they wait for it too: maxBacklogBytes, freeBacklogBytes
 //   - pending output: maxPendingBytes for senders; reading stops at maxUnwrittenBytes and maxUnwrittenControl, and slows
 //     down at maxWaitingSenders
 //   - calls: Options.MaxConcurrentStreams, Options.Calls, maxUncounted, maxAbandoned
-//   - time: Options.HandshakeTimeout, Options.Keepalive, drainTime, lingerTime, partStallTime, RefusalDelay
+//   - time: Options.HandshakeTimeout, Options.Keepalive, drainTime, lingerTime, partStallTime, RefusalDelay, maxRefusalDelay
 //
 // Not supported, unlike in gRPC's server: interceptors, stats handlers, channelz, binary logs,
 // grpc.SetSendCompressor and limits on a connection's age.

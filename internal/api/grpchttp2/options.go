@@ -36,8 +36,8 @@ type Options struct {
 	HandshakeTimeout time.Duration
 	// Keepalive sets when a silent client is pinged. Only Time and Timeout are used.
 	Keepalive keepalive.ServerParameters
-	// Admit waits until a call with a single request may receive and decode one of more than maxStartedBytes. Its error
-	// ends the call. If it is nil, no call waits.
+	// Admit waits until a call with a single request may receive and decode one of more than maxStartedBytes, or a
+	// smaller one beyond maxBacklogBytes. Its error ends the call. If it is nil, no call waits.
 	Admit func(call context.Context, bytes int) error
 	// Calls returns the tally for the calls of a connection, given a context with its peer. A call for which it has no room is
 	// refused. If Calls is nil, none is.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/binary"
 	"errors"
+	"runtime"
 	"time"
 
 	"google.golang.org/grpc/codes"
@@ -71,6 +72,7 @@ func (k *call) sendParts(m PartialMessage) error {
 			return err
 		}
 		stall.Reset(partStallTime)
+		runtime.Gosched() // a fast client would keep this goroutine running for all of its time slice
 		if s, err = k.nextPart(m, missing); err != nil {
 			return err
 		}

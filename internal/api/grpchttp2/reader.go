@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"io"
+	"runtime"
 
 	"golang.org/x/net/http2"
 	"google.golang.org/grpc/mem"
@@ -13,14 +14,23 @@ import (
 // every open call.
 const maxSettings = 100
 
+// A reader yields the processor after turnBytes, for which a frame counts frameCostBytes besides its length. Go would let each busy
+// connection run for 10 ms, and start thousands of goroutines, before another client's request is read.
+const turnBytes, frameCostBytes = 128 << 10, 512
+
 // read handles the client's frames until the connection ends.
 func (c *conn) read() error {
-	for {
+	for turn := 0; ; {
+		if turn >= turnBytes {
+			turn = 0
+			runtime.Gosched()
+		}
 		c.throttle()
 		head, err := c.framer.ReadFrameHeader()
 		if err != nil {
 			return readError(err)
 		}
+		turn += frameCostBytes + int(head.Length)
 		if err := c.readFrame(head); err != nil {
 			var ofStream streamError
 			if !errors.As(err, &ofStream) {
@@ -209,7 +219,7 @@ func (c *conn) readData(head http2.FrameHeader) error {
 // borrowRequest reports whether the next n bytes are the whole request of a call that starts on this goroutine. They can
 // then stay in the read buffer, because the Starter decodes them before it returns.
 func (c *conn) borrowRequest(k *call, n int) bool {
-	if k.method.start == nil || k.large || k.started || k.in.size > 0 || k.compressor != nil || n < prefixBytes || n > min(maxStartedBytes, c.in.Buffered()) {
+	if k.method.start == nil || k.asked || k.started || k.in.size > 0 || k.compressor != nil || n < prefixBytes || n > min(maxStartedBytes, c.in.Buffered()) {
 		return false
 	}
 	b, _ := c.in.Peek(n)

@@ -98,7 +98,8 @@ func (r *recvBuffer) popMessage() (flag byte, message mem.BufferSlice, err error
 		length -= b.Len()
 		message = append(message, b)
 	}
-	r.bufs = append(mem.BufferSlice(nil), r.bufs[n:]...)
+	clear(r.bufs[:n])
+	r.bufs = r.bufs[n:]
 	r.parsePrefix()
 	return prefix[0], message, nil
 }

@@ -3,6 +3,7 @@ package grpchttp2
 import (
 	"net"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"google.golang.org/grpc"
@@ -21,7 +22,8 @@ type Server struct {
 	methods methods
 	workers workers
 	resumed resumer
-	buffers sync.Pool // *[]byte of largeBuffer bytes, for busy connections
+	buffers sync.Pool    // *[]byte of largeBuffer bytes, for busy connections
+	backlog atomic.Int64 // bytes in the backlogs of all connections
 
 	mu         sync.Mutex
 	listeners  map[net.Listener]struct{}

@@ -47,7 +47,7 @@ func (h *Handler) listChildren(ctx context.Context, w http.ResponseWriter, r *ht
 		next = "?children&limit=" + strconv.FormatInt(t.limit, 10) + "&after=" + url.QueryEscape(last.name())
 		w.Header().Set("Link", "<"+next+`>; rel="next"`)
 	}
-	body, err := encodePage("children", children, revision, next)
+	body, err := encodePage("children", children, revision, next, 0)
 	if err != nil {
 		return err
 	}

@@ -3,6 +3,7 @@ package kvhttp
 import (
 	"bytes"
 	"context"
+	"encoding/base64"
 	"errors"
 	"fmt"
 	"io"
@@ -100,11 +101,12 @@ func (h *Handler) list(ctx context.Context, w http.ResponseWriter, r *http.Reque
 		next = t.nextPage(kvs[len(kvs)-1].Key, revision)
 		w.Header().Set("Link", "<"+next+`>; rel="next"`)
 	}
-	entries := make([]entry, len(kvs))
+	entries, size := make([]entry, len(kvs)), 0
 	for i, kv := range kvs {
 		entries[i] = newEntry(kv, !t.keys)
+		size += base64.StdEncoding.EncodedLen(len(kv.Key)+len(kv.Value)) + entryBytes
 	}
-	body, err := encodePage("kvs", entries, revision, next)
+	body, err := encodePage("kvs", entries, revision, next, size)
 	if err != nil {
 		return err
 	}
@@ -170,10 +172,11 @@ func (t *target) nextPage(last []byte, revision int64) string {
 	return next + "&revision=" + strconv.FormatInt(revision, 10) + "&after=" + url.QueryEscape(string(last))
 }
 
-// encodePage returns a page of a list in JSON, with one entry on each line.
-func encodePage[T any](name string, entries []T, revision int64, next string) ([]byte, error) {
+// encodePage returns a page of a list in JSON, with one entry on each line. sizeHint is its likely size in bytes, or 0.
+func encodePage[T any](name string, entries []T, revision int64, next string, sizeHint int) ([]byte, error) {
 	var body bytes.Buffer
 	fmt.Fprintf(&body, `{"revision":%d,"%s":[`, revision, name)
+	body.Grow(sizeHint)
 	separator := "\n"
 	for i := range entries {
 		body.WriteString(separator)

@@ -113,11 +113,11 @@ func (s *kvServer) sendChunks(ctx context.Context, stream grpc.ServerStream, r *
 		if res.Bytes < int64(s.maxBytes)/2 {
 			keys *= 2
 		}
-		next := append(append([]byte(nil), res.LastKey...), 0)
+		next, size := append(append([]byte(nil), res.LastKey...), 0), res.Bytes
 		if err := s.sendChunk(ctx, stream, r, m); err != nil || last {
 			return err
 		}
-		memory.Release()
+		memory.NextChunk(size)
 		q.Key = next
 	}
 }

@@ -245,3 +245,38 @@ func TestDefaultLimit(t *testing.T) {
 		}
 	}
 }
+
+func TestAwaitNeedsNoRoomInTheQueue(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		_, p := testPool()
+		hog := Client{Connection: "hog"}
+		first := mustAcquire(t, p, hog, p.capacity)
+		var all sync.WaitGroup
+		queue := func(acquire func(context.Context, Client, int64) (*Share, error)) {
+			all.Go(func() {
+				s, err := acquire(t.Context(), hog, SmallBytes)
+				if s.Release(); err != nil {
+					t.Error(err)
+				}
+			})
+		}
+		for range 3 * p.maxWaiting {
+			queue(p.Await)
+		}
+		synctest.Wait()
+		queue(p.Acquire)
+		if synctest.Wait(); p.status().Waiting != 3*p.maxWaiting+1 {
+			t.Errorf("%d shares wait", p.status().Waiting)
+		}
+		first.Release()
+		all.Wait()
+	})
+}
+
+func TestLargeHeapGrowsLess(t *testing.T) {
+	for live, want := range map[int64]int{0: 100, 128 * mib: 100, 256 * mib: 50, 4096 * mib: minGrowthPercent} {
+		if got := growthPercent(live); got != want {
+			t.Errorf("%d MiB may grow by %d %%, want %d", live/mib, got, want)
+		}
+	}
+}

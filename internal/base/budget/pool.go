@@ -46,6 +46,7 @@ type Pool struct {
 	connections map[Client]*account
 	backlogged  []*account // connections with waiting shares
 	waiting     int
+	limited     int                 // those of the waiting shares that count against maxWaiting
 	watched     map[*Share]struct{} // granted shares with a Peer
 	totals      Counts
 	heldBack    map[Client]*HeldBack // by owner
@@ -56,7 +57,8 @@ type account struct {
 	key     Client
 	owner   *account // nil for an owner
 	shares  int      // granted or waiting
-	waiting int
+	waiting int      // of an owner
+	limited int      // of a connection: see Pool.limited
 	held    int64
 	served  int64 // the virtual time at which its next share starts
 
@@ -95,7 +97,16 @@ func (p *Pool) TryAcquire(c Client, bytes int64) *Share {
 
 // Acquire waits for a share. Its error wraps ErrBusy or ErrTooLarge, or is that of the context.
 func (p *Pool) Acquire(ctx context.Context, c Client, bytes int64) (*Share, error) {
-	s, err := p.enqueue(c, bytes)
+	return p.acquire(ctx, c, bytes, false)
+}
+
+// Await is Acquire for work whose memory is counted elsewhere while it waits, so it needs no room in the queue.
+func (p *Pool) Await(ctx context.Context, c Client, bytes int64) (*Share, error) {
+	return p.acquire(ctx, c, bytes, true)
+}
+
+func (p *Pool) acquire(ctx context.Context, c Client, bytes int64, patient bool) (*Share, error) {
+	s, err := p.enqueue(c, bytes, patient)
 	if err != nil || s.granted == nil {
 		return s, err
 	}
@@ -113,7 +124,7 @@ func (p *Pool) Acquire(ctx context.Context, c Client, bytes int64) (*Share, erro
 }
 
 // enqueue returns a share that is granted, or that waits and has a channel.
-func (p *Pool) enqueue(c Client, bytes int64) (*Share, error) {
+func (p *Pool) enqueue(c Client, bytes int64, patient bool) (*Share, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if bytes > p.Largest() {
@@ -121,12 +132,12 @@ func (p *Pool) enqueue(c Client, bytes int64) (*Share, error) {
 		return nil, p.tooLargeError(bytes)
 	}
 	s := p.newShare(c, bytes)
-	s.paid = true
+	s.paid, s.patient = true, patient
 	a := s.account
 	switch {
 	case p.admit(s, p.waiting == 0):
 		return s, nil
-	case p.full(a):
+	case !patient && p.full(a):
 		p.forget(s)
 		p.count(c, Counts{Refused: 1})
 		return nil, p.busyError()
@@ -140,7 +151,7 @@ func (p *Pool) enqueue(c Client, bytes int64) (*Share, error) {
 	}
 	s.granted, s.state = make(chan struct{}), queued
 	a.queue = append(a.queue, s)
-	p.addWaiting(a, 1)
+	p.addWaiting(s, 1)
 	p.count(c, Counts{Delayed: 1})
 	p.dispatch()
 	return s, nil
@@ -149,16 +160,19 @@ func (p *Pool) enqueue(c Client, bytes int64) (*Share, error) {
 // full reports whether a connection may queue no more. When the queue is long, that holds for those with more than their
 // part of it, and at twice the length for all but an owner's first share.
 func (p *Pool) full(a *account) bool {
-	if p.waiting < p.maxWaiting || a.owner.waiting == 0 {
+	if p.limited < p.maxWaiting || a.owner.waiting == 0 {
 		return false
 	}
-	return p.waiting >= 2*p.maxWaiting || a.waiting > p.maxWaiting/len(p.owners)/int(a.owner.connections)/2
+	return p.limited >= 2*p.maxWaiting || a.limited > p.maxWaiting/len(p.owners)/int(a.owner.connections)/2
 }
 
-func (p *Pool) addWaiting(a *account, n int) {
-	a.waiting += n
-	a.owner.waiting += n
+func (p *Pool) addWaiting(s *Share, n int) {
+	s.account.owner.waiting += n
 	p.waiting += n
+	if !s.patient {
+		s.account.limited += n
+		p.limited += n
+	}
 }
 
 // admit grants a share if the lane has room for it, or if it is its turn and the pool has room.
@@ -220,7 +234,7 @@ func (p *Pool) unqueue(s *Share) {
 		i = slices.Index(p.backlogged, a)
 		p.backlogged = slices.Delete(p.backlogged, i, i+1)
 	}
-	p.addWaiting(a, -1)
+	p.addWaiting(s, -1)
 }
 
 // newShare returns a share that is neither granted nor queued, and opens its accounts.

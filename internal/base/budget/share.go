@@ -17,6 +17,7 @@ const (
 type Share struct {
 	pool    *Pool
 	account *account
+	patient bool          // it comes from Await
 	granted chan struct{} // closed when the share leaves the queue; nil if it never waited
 
 	// The pool's mutex guards these.
