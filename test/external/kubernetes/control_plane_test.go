@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/keelson-db/keelson/test/harness"
+	"github.com/keelson-db/keelson/test/harness/runaway"
 )
 
 var installed = flag.Bool("installed", false, "Kubernetes is installed in test/bin: run the tests (make kubernetes)")
@@ -30,7 +31,10 @@ const (
 	token = "administrator"
 )
 
-func TestMain(m *testing.M) { harness.Main(m, 1) }
+func TestMain(m *testing.M) {
+	runaway.Main()
+	harness.Main(m, 1)
+}
 
 // controlPlane is the control plane of a Kubernetes cluster without nodes.
 type controlPlane struct {

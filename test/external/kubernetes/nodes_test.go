@@ -42,34 +42,50 @@ func TestSimulatedNodes(t *testing.T) {
 			if name == "etcd" && *installed {
 				binary = harness.Programs(t).Etcd
 			}
-			simulateNodes(t, startCluster(t, binary))
+			simulateNodes(t, startCluster(t, binary), *nodes)
 		})
 	}
 }
 
-func simulateNodes(t *testing.T, store *harness.Cluster) {
+// TestSmallestMemoryLimit serves a small cluster from one member. The limit cannot cover the program's code, which the kernel
+// may reclaim.
+func TestSmallestMemoryLimit(t *testing.T) {
+	if !*installed {
+		t.Skip("NOT TESTED HERE: Kubernetes; run the tests with: make kubernetes")
+	}
+	const smallestMiB, smallCluster = 64, 100
+	store := harness.StartCluster(t, harness.ClusterConfig{Size: 1, TLS: true, Args: []string{fmt.Sprintf("--memory-limit=%dMiB", smallestMiB)}})
+	simulateNodes(t, store, smallCluster)
+	pid := store.Members[0].Proc().Pid()
+	own := memoryMiB(t, pid, "VmHWM") - memoryMiB(t, pid, "RssFile")
+	if t.Logf("peak memory without the program's code: %d MiB", own); own > smallestMiB {
+		t.Errorf("the member has exceeded its limit of %d MiB", smallestMiB)
+	}
+}
+
+func simulateNodes(t *testing.T, store *harness.Cluster, count int) {
 	t.Helper()
 	k := startAPIServer(t, store)
 	k.eventually("pods have an account", func() error {
 		return k.change(http.MethodPost, "/api/v1/namespaces/default/serviceaccounts", document(`{"metadata":{"name":"default"}}`), http.StatusConflict)
 	})
-	k.forEach(*nodes, func(i int) error { return k.report(i, true, true) })
+	k.forEach(count, func(i int) error { return k.report(i, true, true) })
 	cpu, before, began := cpuSeconds(t, store), k.updateLatencies(), time.Now()
-	k.forEach(*nodes**rounds, func(n int) error {
-		<-time.After(time.Until(began.Add(time.Duration(n) * renewPeriod / time.Duration(*nodes))))
-		return k.report(n%*nodes, false, (n + n / *nodes)%statusEvery == 0)
+	k.forEach(count**rounds, func(n int) error {
+		<-time.After(time.Until(began.Add(time.Duration(n) * renewPeriod / time.Duration(count))))
+		return k.report(n%count, false, (n+n/count)%statusEvery == 0)
 	})
 	cpu, took, after := cpuSeconds(t, store)-cpu, time.Since(began), k.updateLatencies()
 	writes := after.count - before.count
-	if writes < float64(*nodes**rounds) {
-		t.Fatalf("the API server made %.0f updates for %d renewals", writes, *nodes**rounds)
+	if writes < float64(count**rounds) {
+		t.Fatalf("the API server made %.0f updates for %d renewals", writes, count**rounds)
 	}
 	var memory float64
 	for _, m := range store.Members {
 		memory = max(memory, m.Metric(t, "process_resident_memory_bytes"))
 	}
 	t.Logf("%d nodes, %.0f updates/s: %.0f µs of CPU per update in all members, %.0f MiB in the largest, mean latency %.1f ms",
-		*nodes, writes/took.Seconds(), 1e6*cpu/writes, memory/(1<<20), 1e3*(after.seconds-before.seconds)/writes)
+		count, writes/took.Seconds(), 1e6*cpu/writes, memory/(1<<20), 1e3*(after.seconds-before.seconds)/writes)
 	k.checkRunning()
 }
 

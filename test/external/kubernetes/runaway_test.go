@@ -1,13 +1,11 @@
 package kubernetes
 
 import (
-	"context"
 	"flag"
 	"fmt"
 	"math/rand/v2"
 	"net/http"
 	"os"
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -63,7 +61,8 @@ func TestRunaways(t *testing.T) {
 		t.Errorf("there was an election: term %d became %d", term, now)
 	}
 	for _, m := range store.Members {
-		peak := peakMiB(t, m.Proc().Pid())
+		logDelays(t, m)
+		peak := memoryMiB(t, m.Proc().Pid(), "VmHWM")
 		if t.Logf("%s: peak memory %d MiB", m.Name, peak); peak > limitMiB {
 			t.Errorf("%s has exceeded its limit of %d MiB", m.Name, limitMiB)
 		}
@@ -73,19 +72,18 @@ func TestRunaways(t *testing.T) {
 // runRound runs three random runaways against random members beside the holder of a lock, and returns the holder's writes.
 func runRound(t *testing.T, store *harness.Cluster, kv pb.KVClient) int64 {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), roundTime)
-	defer cancel()
-	kinds := slices.Concat(runaway.OverGRPC(), runaway.OverHTTP(), runaway.Rare())
+	kinds, end := runaway.All(), time.Now().Add(roundTime)
 	var runaways errgroup.Group
 	for _, i := range rand.Perm(len(kinds))[:3] {
 		m := store.Members[rand.IntN(len(store.Members))]
 		runaways.Go(func() error {
-			calls, err := kinds[i].Run(ctx, runaway.Server{Address: m.ClientAddr, TLS: store.PKI.Client()}, 1)
+			server := runaway.Server{Address: m.ClientAddr, CA: store.PKI.CA, Cert: store.PKI.Cert, Key: store.PKI.Key}
+			calls, err := kinds[i].Run(t.Context(), server, 1, end)
 			t.Logf("%s on %s: %d calls", kinds[i].Name, m.Name, calls)
 			return err
 		})
 	}
-	writes := runaway.RenewLock(ctx, kv, "lock")
+	writes := runaway.RenewLock(t.Context(), kv, "lock", end)
 	if err := runaways.Wait(); err != nil || writes.Failed > 0 {
 		t.Fatalf("runaways: %v; writes of the lock: %+v", err, writes)
 	}
@@ -93,13 +91,23 @@ func runRound(t *testing.T, store *harness.Cluster, kv pb.KVClient) int64 {
 	return writes.Acknowledged
 }
 
-// peakMiB returns the highest resident memory of a process so far.
-func peakMiB(t *testing.T, pid int) (mib int) {
+// logDelays logs what a member says about slow writes of the lock, and about giving up its leadership.
+func logDelays(t *testing.T, m *harness.Member) {
+	t.Helper()
+	for line := range strings.Lines(m.Log.String()) {
+		if strings.Contains(line, "transferring leadership") || strings.Contains(line, "took too long") && strings.Contains(line, "lock") {
+			t.Logf("%s: %s", m.Name, strings.TrimSpace(line))
+		}
+	}
+}
+
+// memoryMiB returns a field of a process's status, such as VmHWM, its highest resident memory so far.
+func memoryMiB(t *testing.T, pid int, field string) (mib int) {
 	t.Helper()
 	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
 	if err == nil {
-		_, peak, _ := strings.Cut(string(status), "VmHWM:")
-		_, err = fmt.Sscan(peak, &mib)
+		_, value, _ := strings.Cut(string(status), field+":")
+		_, err = fmt.Sscan(value, &mib)
 	}
 	if err != nil {
 		t.Fatal(err)

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/etcd/client/pkg/v3/transport"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/credentials/insecure"
@@ -88,12 +89,21 @@ func OverHTTP() []Kind {
 
 // Server is the client port of a server.
 type Server struct {
-	Address string      // host:port
-	TLS     *tls.Config // nil means plain text
+	Address string // host:port
+	// CA, Cert and Key are the PEM files for mutual TLS; empty for plain text.
+	CA, Cert, Key string
+}
+
+// tls returns nil for plain text.
+func (s Server) tls() (*tls.Config, error) {
+	if s.CA == "" {
+		return nil, nil
+	}
+	return transport.TLSInfo{TrustedCAFile: s.CA, CertFile: s.Cert, KeyFile: s.Key}.ClientConfig()
 }
 
 func (s Server) url() string {
-	if s.TLS != nil {
+	if s.CA != "" {
 		return "https://" + s.Address
 	}
 	return "http://" + s.Address
@@ -101,9 +111,13 @@ func (s Server) url() string {
 
 // Dial returns a new connection.
 func (s Server) Dial() (*grpc.ClientConn, error) {
+	config, err := s.tls()
+	if err != nil {
+		return nil, err
+	}
 	creds := insecure.NewCredentials()
-	if s.TLS != nil {
-		creds = credentials.NewTLS(s.TLS)
+	if config != nil {
+		creds = credentials.NewTLS(config)
 	}
 	return grpc.NewClient("passthrough:///"+s.Address, grpc.WithTransportCredentials(creds),
 		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(math.MaxInt32)))
@@ -125,9 +139,13 @@ func Fill(ctx context.Context, kv pb.KVClient, size int) error {
 	return nil
 }
 
-// Run runs a multiple of the callers until ctx is done. It returns how many calls have succeeded.
-func (k Kind) Run(ctx context.Context, s Server, times int) (succeeded int64, err error) {
-	web := &http.Client{Transport: &http.Transport{TLSClientConfig: s.TLS, MaxIdleConnsPerHost: k.Callers * times}}
+// callUntilDone is Run in this process.
+func (k Kind) callUntilDone(ctx context.Context, s Server, times int) (succeeded int64, err error) {
+	config, err := s.tls()
+	if err != nil {
+		return 0, err
+	}
+	web := &http.Client{Transport: &http.Transport{TLSClientConfig: config, MaxIdleConnsPerHost: k.Callers * times}}
 	defer web.CloseIdleConnections()
 	var targets []target
 	for value := random(putBytes); len(targets) < connections; {
@@ -226,8 +244,10 @@ type Writes struct {
 	Worst                time.Duration
 }
 
-// RenewLock writes a key ten times a second until ctx is done, as the holder of a lock does.
-func RenewLock(ctx context.Context, kv pb.KVClient, key string) (w Writes) {
+// RenewLock writes a key ten times a second until the end, as the holder of a lock does.
+func RenewLock(ctx context.Context, kv pb.KVClient, key string, end time.Time) (w Writes) {
+	ctx, stop := context.WithDeadline(ctx, end)
+	defer stop()
 	ticks := time.NewTicker(100 * time.Millisecond)
 	defer ticks.Stop()
 	for {

@@ -28,6 +28,8 @@ import (
 	"strings"
 	"syscall"
 	"time"
+
+	"github.com/keelson-db/keelson/test/harness/runaway"
 )
 
 // usualPairs is the number of block pairs per group, quickPairs that with -quick.
@@ -43,6 +45,7 @@ type settings struct {
 }
 
 func main() {
+	runaway.Main()
 	if len(os.Args) > 1 && os.Args[1] == delayCommand {
 		_, _ = fmt.Fprintf(os.Stderr, "bench: %v\n", execWithDelay(os.Args[2:]))
 		os.Exit(1)

@@ -35,17 +35,19 @@ type runawayRow struct {
 	id, title string
 	kinds     []runaway.Kind
 	times     int
+	duration  time.Duration // long enough for a list that shares the processors with the other runaways
 }
 
 func runawayRows() []runawayRow {
 	all := runaway.OverGRPC()
 	return []runawayRow{
-		{"runawaylists", "32 full lists of 90 MB in flight", all[0:1], 1},
-		{"runawaysorts", "16 sorted lists in flight", all[1:2], 1},
-		{"runawayputs", "256 puts of 1 MB in flight", all[2:3], 1},
-		{"runawaywatches", "400 watch streams from revision 1 that never read", all[3:4], 1},
-		{"runawayall", "all four runaways at once", all, 1},
-		{"runawaytenfold", "ten times all four, only with a memory limit", all, 10},
+		{"runawaylists", "32 full lists of 90 MB in flight", all[0:1], 1, runawayTime},
+		{"runawaysorts", "16 sorted lists in flight", all[1:2], 1, runawayTime},
+		{"runawayputs", "256 puts of 1 MB in flight", all[2:3], 1, runawayTime},
+		{"runawaywatches", "400 watch streams from revision 1 that never read", all[3:4], 1, runawayTime},
+		{"runawaysmall", "10,000 puts of 5 KB in flight", runaway.Rare()[1:2], 1, runawayTime},
+		{"runawayall", "the first four at once", all, 1, 2 * runawayTime},
+		{"runawaytenfold", "ten times the first four, only with a memory limit", all, 10, 5 * runawayTime},
 	}
 }
 
@@ -98,17 +100,16 @@ func (one runawayRow) measure(ctx context.Context, dir string, p product, flags 
 	if err := runaway.Fill(ctx, kv, runawayBytes); err != nil {
 		return nil, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, runawayTime)
-	defer cancel()
+	end := time.Now().Add(one.duration)
 	var runaways errgroup.Group
 	calls := make([]int64, len(one.kinds))
 	for i, kind := range one.kinds {
 		runaways.Go(func() (err error) {
-			calls[i], err = kind.Run(ctx, target, one.times)
+			calls[i], err = kind.Run(ctx, target, one.times, end)
 			return err
 		})
 	}
-	writes := runaway.RenewLock(ctx, kv, "lock")
+	writes := runaway.RenewLock(ctx, kv, "lock", end)
 	if err := runaways.Wait(); err != nil {
 		return nil, err
 	}
