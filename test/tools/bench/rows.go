@@ -100,7 +100,7 @@ type group struct {
 // groups lists all groups in the order of the table.
 func groups() []group {
 	return []group{
-		kubeGroup("kube", "pod", "5 KB"), kubeGroup("largepod", "largepod", "22 KB"), replicaGroup(), bigGroup(),
+		kubeGroup("kube", "pod", "5 KB"), kubeGroup("largepod", "largepod", "22 KB"), backupBytesGroup(), replicaGroup(), bigGroup(),
 		putGroup(), putRateGroup(), readGroup(), h2loadGroup(), createGroup(), watchGroup(), startGroup(), smallGroup(),
 		importGroup(), runawayGroup(),
 		authGroup(), loginGroup(), storeGroup(), compactGroup(), sharedGroup(),

@@ -60,7 +60,7 @@ func bigSteps() []bigStep {
 			return err
 		}},
 		{id: "bigjoin", title: "a member joins under 2,500 puts/s", prepare: (*bigStore).putAlone, do: (*bigStore).join},
-		{id: "bigcompact", title: "compaction of a fifth", prepare: (*bigStore).supersede, do: (*bigStore).compact},
+		{id: "bigcompact", title: "compaction after updates of a fifth", prepare: (*bigStore).supersede, do: (*bigStore).compact},
 		{id: "bigbackup", title: "start and first backup", do: (*bigStore).backUp},
 		{id: "bigrestore", title: "restore from the backup, and start", prepare: (*bigStore).backUp, do: (*bigStore).restore},
 		{id: "bigimport", title: "start on etcd's directory", prepare: (*bigStore).fillEtcd, do: func(b *bigStore, ctx context.Context) error {
@@ -160,8 +160,8 @@ func (b *bigStore) checkPods(s *server) error {
 	return err
 }
 
-// put writes a version of the first count pods.
-func (*bigStore) put(s *server, count int, version int64) error {
+// put writes a version of count pods. Updates are scattered over the order in which the pods were created.
+func (b *bigStore) put(s *server, count int, version int64) error {
 	templates := loadTemplates("pod")
 	var taken atomic.Int64
 	conns, err := s.connect(fillConns)
@@ -173,9 +173,14 @@ func (*bigStore) put(s *server, count int, version int64) error {
 		var value []byte
 		return load{path: methodPut, inFlight: kubeInFlight, next: func(dst []byte) ([]byte, bool) {
 			n := int(taken.Add(1)) - 1
-			value = render(value[:0], templates, n, version)
+			pod := n
+			if version > 1 {
+				const scatter = 2654435761 // a prime, so that no pod is chosen twice
+				pod = n * scatter % b.pods
+			}
+			value = render(value[:0], templates, pod, version)
 			dst, start := beginMessage(dst)
-			dst = appendBytesField(appendBytesField(dst, 1, []byte(objectKey(bigPrefix, n))), 2, value)
+			dst = appendBytesField(appendBytesField(dst, 1, []byte(objectKey(bigPrefix, pod))), 2, value)
 			return endMessage(dst, start), n < count
 		}}
 	})
@@ -195,7 +200,11 @@ func (b *bigStore) patiently(path string, body []byte) error {
 	return err
 }
 
-func (b *bigStore) supersede(context.Context) error {
+// supersede updates a fifth of the pods after a compaction, so that the next one has only these updates to remove.
+func (b *bigStore) supersede(ctx context.Context) error {
+	if err := b.compact(ctx); err != nil {
+		return err
+	}
 	b.bytes /= 5
 	if err := b.put(b.server, b.pods/5, 2); err != nil {
 		return err
@@ -235,7 +244,12 @@ func (b *bigStore) backUp(ctx context.Context) error {
 	if err := b.restart(ctx, b.dir, "--backup", b.backupURL()); err != nil {
 		return err
 	}
-	return b.command(ctx, "backup", "now", "--endpoints", b.address, "--command-timeout", "1h")
+	return b.awaitBackup(ctx)
+}
+
+// awaitBackup returns when the server's backup has all that it has applied.
+func (s *server) awaitBackup(ctx context.Context) error {
+	return s.command(ctx, "backup", "now", "--endpoints", s.address, "--command-timeout", "1h")
 }
 
 func (b *bigStore) restore(ctx context.Context) error {
@@ -261,8 +275,8 @@ func (b *bigStore) fillEtcd(ctx context.Context) error {
 	return b.put(s, b.pods, 1)
 }
 
-func (b *bigStore) command(ctx context.Context, args ...string) error {
-	if out, err := exec.CommandContext(ctx, b.product.binary, args...).CombinedOutput(); err != nil {
+func (s *server) command(ctx context.Context, args ...string) error {
+	if out, err := exec.CommandContext(ctx, s.product.binary, args...).CombinedOutput(); err != nil {
 		return fmt.Errorf("%s: %w: %s", args[0], err, out)
 	}
 	return nil
