@@ -16,12 +16,14 @@ const (
 	// gcStepKeys is how many changes one step of a GC examines (count). The engine makes batches visible in
 	// commit order, so a put waits for a step committed before it; steps are therefore short.
 	gcStepKeys = 100
-	// gcPauseRatio is the ratio of pauses to working time in a GC. The rest of the processor time, and the
-	// gaps between the steps, are left to writers.
-	gcPauseRatio = 1
-	// gcWorkTime is how long a GC works before it pauses. A pause costs more processor time than a short
+	// gcHurry is by how much the pauses of a GC are shorter than its work once the next compaction waits for it. Otherwise they
+	// are as long. They leave the processor, and gaps between the steps, to writers.
+	gcHurry = 8
+	// gcMinPause is the shortest pause of a GC, which works until it has earned one. A pause costs more processor time than a short
 	// step, and a timer sleeps for at least a millisecond.
-	gcWorkTime = time.Millisecond
+	gcMinPause = time.Millisecond
+	// gcQuietTime is how long after the last write a GC stops pausing.
+	gcQuietTime = time.Second
 	// expireInterval is the time between two removals of changes from the archive that are older than their retention.
 	expireInterval = time.Minute
 )
@@ -80,11 +82,33 @@ func errorUnlessDone(ctx context.Context, err error) error {
 
 // expire removes from the archive what is too old or too much.
 func (s *RevisionGC) expire(ctx context.Context) error {
-	return inSteps(ctx, func() (done bool, err error) { return s.store.ExpireHistory(time.Now().UnixMilli(), gcStepKeys) })
+	return inSteps(ctx, evenPause, func() (done bool, err error) { return s.store.ExpireHistory(time.Now().UnixMilli(), gcStepKeys) })
+}
+
+func evenPause(worked time.Duration) time.Duration { return worked }
+
+// compactionPause returns the pauses for removing what is compacted now: none while nobody writes, and short ones when the removal
+// falls behind.
+func (s *RevisionGC) compactionPause() func(worked time.Duration) time.Duration {
+	first := s.store.Stats()
+	rev, wroteAt := first.Rev, time.Now()
+	return func(worked time.Duration) time.Duration {
+		now := s.store.Stats()
+		if now.Rev != rev {
+			rev, wroteAt = now.Rev, time.Now()
+		}
+		switch {
+		case time.Since(wroteAt) > gcQuietTime:
+			return 0
+		case now.CompactRev > first.CompactRev:
+			return worked / gcHurry
+		}
+		return worked
+	}
 }
 
 // inSteps calls step until it is done, with pauses between the calls.
-func inSteps(ctx context.Context, step func() (done bool, err error)) error {
+func inSteps(ctx context.Context, pause func(worked time.Duration) time.Duration, step func() (done bool, err error)) error {
 	var worked time.Duration // since the last pause
 	for {
 		start := time.Now()
@@ -92,10 +116,12 @@ func inSteps(ctx context.Context, step func() (done bool, err error)) error {
 		if done || err != nil {
 			return err
 		}
-		if worked += time.Since(start); worked < gcWorkTime {
+		worked += time.Since(start)
+		length := pause(worked)
+		if length > 0 && length < gcMinPause {
 			continue
 		}
-		if !ctxtime.Sleep(ctx, gcPauseRatio*worked) {
+		if !ctxtime.Sleep(ctx, length) {
 			return ctx.Err()
 		}
 		worked = 0
@@ -105,7 +131,7 @@ func inSteps(ctx context.Context, step func() (done bool, err error)) error {
 // collect removes all versions that are unreachable now.
 func (s *RevisionGC) collect(ctx context.Context) error {
 	start, total := time.Now(), 0
-	err := inSteps(ctx, func() (done bool, err error) {
+	err := inSteps(ctx, s.compactionPause(), func() (done bool, err error) {
 		step := time.Now()
 		removed, done, err := s.store.GC(ctx, gcStepKeys)
 		if err != nil {

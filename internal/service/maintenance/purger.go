@@ -189,7 +189,7 @@ func (p *Purger) repeat(ctx context.Context, reason string, step func() (done bo
 // purge removes purged changes from the archive. The steps run on the goroutine of Run, which owns the archive.
 func (s *RevisionGC) purge(ctx context.Context, list archive.Purges) error {
 	var next archive.Position
-	return inSteps(ctx, func() (done bool, err error) {
+	return inSteps(ctx, evenPause, func() (done bool, err error) {
 		finished := make(chan struct{})
 		select {
 		case s.steps <- func() {
