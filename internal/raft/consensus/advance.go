@@ -183,9 +183,7 @@ func (c *Core) startAppend(m *raftpb.Message) {
 	if n := len(entries); n > 0 {
 		c.inflightAppends++
 		c.appendedIndex = entries[n-1].GetIndex()
-		size := dataBytes(entries)
-		c.inflightBytes += size
-		c.stepDown.bytesBehind += size
+		c.inflightBytes += dataBytes(entries)
 		for _, e := range entries {
 			if e.GetType() == raftpb.EntryConfChange {
 				c.lastChangeIndex = e.GetIndex()
@@ -223,7 +221,9 @@ func (c *Core) Appended(now time.Time, a *Append) {
 	c.setTime(now)
 	if n := len(a.Entries); n > 0 {
 		c.inflightAppends--
-		c.inflightBytes -= dataBytes(a.Entries)
+		written := dataBytes(a.Entries)
+		c.inflightBytes -= written
+		c.stepDown.busy += busyTime(written)
 		if last := a.Entries[n-1].GetIndex(); last > c.committed.Index && len(c.proposals.waiting) > 0 {
 			c.appendTimes = append(c.appendTimes, appendTime{last, now.Sub(a.At)})
 		}

@@ -17,9 +17,11 @@ const (
 	// slowLogDivisor bounds how long a leader's log may lie behind the commit index before the leader transfers
 	// leadership: an election timeout divided by this. An ordinary pause of a disk is shorter.
 	slowLogDivisor = 4
-	// busyLogBytesPerSecond is the rate from which a log that lies behind is busy rather than slow. Each entry extends the bound of
-	// slowLogDivisor by its time at this rate, or bulk writes would pass leadership to a member that is just as busy.
+	// busyLogBytesPerSecond is the rate from which a log that lies behind is busy rather than slow. What it writes extends the bound
+	// of slowLogDivisor by its time at this rate, or bulk writes would pass leadership to a member that is just as busy.
 	busyLogBytesPerSecond = 4 << 20
+	// maxUnwrittenBytes is how far even a busy log may lie behind.
+	maxUnwrittenBytes = 64 << 20
 	// stallTimeouts is how many election timeouts a write to the log or applying a group of entries may
 	// take before health checks fail. A leader whose log is stalled steps down then.
 	stallTimeouts = 2
@@ -54,7 +56,7 @@ func (w Work) Stalled(election time.Duration) error {
 // stepDownMonitor tracks the conditions under which this leader gives up leadership.
 type stepDownMonitor struct {
 	behindSince     time.Time       // since when the log has lacked entries that the other members have committed
-	bytesBehind     int64           // of the entries that the log had to write since then
+	busy            time.Duration   // what the log has written since then, as the time at busyLogBytesPerSecond
 	lastTransfer    time.Time       // when leadership was last transferred
 	muted           bool            // this leader sends no heartbeats and appends, so that the others elect a leader
 	removalTransfer time.Time       // when leadership was last transferred because this leader is to be removed
@@ -118,10 +120,16 @@ func (c *Core) diskIsSlow() bool {
 		return false
 	}
 	if m.behindSince.IsZero() {
-		m.behindSince, m.bytesBehind = c.now, c.inflightBytes
+		m.behindSince, m.busy = c.now, 0
 	}
-	busy := time.Duration(m.bytesBehind) * (time.Second / busyLogBytesPerSecond)
-	return c.now.Sub(m.behindSince) > c.config.Election/slowLogDivisor+busy
+	behind := c.now.Sub(m.behindSince)
+	m.busy = min(m.busy, behind) // a disk that was fast may be slow now
+	writing := min(busyTime(c.inflightBytes), c.config.Election)
+	return behind > c.config.Election/slowLogDivisor+m.busy+writing || c.inflightBytes > maxUnwrittenBytes
+}
+
+func busyTime(bytes int64) time.Duration {
+	return time.Duration(bytes) * (time.Second / busyLogBytesPerSecond)
 }
 
 // mayTransfer reports whether the last transfer of leadership is long enough ago for the next one.

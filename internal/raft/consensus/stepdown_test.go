@@ -36,21 +36,29 @@ func TestPauseIsNotBlamedOnDiskOrPeers(t *testing.T) {
 	}
 }
 
-// TestBulkWritesAreNotBlamedOnDisk holds the leader's log back while it has a second's worth of large entries to write.
+// TestBulkWritesAreNotBlamedOnDisk holds the leader's log back while it has a second's worth of large entries to write, and then
+// while more of them keep arriving.
 func TestBulkWritesAreNotBlamedOnDisk(t *testing.T) {
 	c := newCluster(t, 1, 2, 3)
 	c.run(3 * time.Second)
 	id := c.leader()
 	leader := c.members[id]
 	leader.holdAppends = true
-	const puts = 4
-	for range puts {
-		c.propose(id, &pb.PutRequest{Key: []byte("k"), Value: make([]byte, busyLogBytesPerSecond/puts)})
+	bulk := func() {
+		const puts = 4
+		for range puts {
+			c.propose(id, &pb.PutRequest{Key: []byte("k"), Value: make([]byte, busyLogBytesPerSecond/puts)})
+		}
 	}
+	bulk()
 	if c.run(time.Second); leader.core.stepDown.behindSince.IsZero() || !leader.core.stepDown.lastTransfer.IsZero() {
 		t.Fatalf("the leader is not behind, or transfers leadership already: %+v", leader.core.stepDown)
 	}
-	if c.run(election / 2); leader.core.stepDown.lastTransfer.IsZero() {
+	for range 5 {
+		bulk()
+		c.run(heartbeat)
+	}
+	if leader.core.stepDown.lastTransfer.IsZero() {
 		t.Error("the leader stays although its log is slower than a busy one")
 	}
 }
