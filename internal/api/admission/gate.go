@@ -114,6 +114,7 @@ type Reading struct {
 	used     int64         // the part of size that the read has asked for
 	attempts int           // calls of Reserve; a second one shows that the response needs more than a turn
 	waited   time.Duration
+	chunked  bool  // the response is one chunk of a range
 	sent     int64 // bytes of earlier chunks
 	paced    bool  // the response can be sent in parts
 }
@@ -154,11 +155,14 @@ func (r *Reading) Cover(bytes int64) bool {
 
 // page returns the share of an HTTP request that gathers chunks and is now reading this many bytes, or 0.
 func (r *Reading) page(bytes int64) int64 {
-	if r.origin.exchange == nil || r.sent == 0 || r.sent+bytes < gatheredBytes {
+	if r.origin.exchange == nil || !r.chunked || r.sent+bytes < gatheredBytes {
 		return 0
 	}
 	return min(pageBytes*r.copies, r.gate.budget.Reads.Capacity())
 }
+
+// InChunks says that the responses are the chunks of one range.
+func (r *Reading) InChunks() { r.chunked = true }
 
 // NextChunk is Release after a chunk of this many bytes, which another one follows.
 func (r *Reading) NextChunk(sent int64) {
@@ -230,6 +234,9 @@ func (r *Reading) Read(mayWait bool, read func() error) error {
 		}
 		outgrown, ok := errors.AsType[*mvcc.OutgrownError](err)
 		switch {
+		case !ok && r.sent > 0 && r.origin != nil && r.origin.exchange != nil:
+			r.Sending() // the HTTP request has stopped reading because its page is full, and still holds that
+			return err
 		case !ok:
 			r.Release()
 			return err

@@ -36,10 +36,10 @@ const (
 // the answer, the stream's window does not grow and the handler does not start. The lock is held.
 func (k *call) heldBack() bool {
 	undecided := k.in.firstLen > 0 && k.admission == notAsked && !k.started && !k.in.tooLong() && k.conn.server.options.Admit != nil
-	if undecided && (k.in.firstLen > maxStartedBytes || !k.joinBacklog()) {
+	if undecided && (k.in.firstLen > maxStartedBytes || k.in.ready() && !k.joinBacklog()) {
 		k.admission, k.asked = asking, true
 		k.borrowed = bytes.Clone(k.borrowed) // the read buffer is about to be reused
-		k.conn.server.workers.run(admitTask{k, k.in.firstLen})
+		k.conn.server.workers.run(admitTask{k, k.cost()})
 	}
 	return k.admission == asking || k.admission == refused
 }

@@ -7,6 +7,8 @@ const (
 	freeBacklogBytes = 16 << 10
 	// tinyBytes is the size up to which requests have a backlog of their own, so that a lock is renewed beside bulk writes.
 	tinyBytes = 1 << 10
+	// minCostBytes is the least that a request counts for, because serving it takes time too.
+	minCostBytes = 512
 )
 
 // backlog is the size in bytes of a connection's requests for Starters that are in progress without having asked Options.Admit.
@@ -20,16 +22,19 @@ func (b *backlog) of(requestBytes int) *int {
 	return &b.other
 }
 
-// joinBacklog counts the small request of a call. It returns false if the call has to ask Options.Admit instead. The lock is held.
+// cost returns the bytes that the request of a call counts for. The lock is held.
+func (k *call) cost() int { return max(k.in.firstLen, minCostBytes) }
+
+// joinBacklog counts the complete small request of a call. It returns false if the call has to ask Options.Admit instead. The lock is held.
 func (k *call) joinBacklog() bool {
-	if k.method.start == nil || k.backlogged > 0 {
+	if k.method.start == nil {
 		return true
 	}
-	own, all := k.conn.backlog.of(k.in.firstLen), &k.conn.server.backlog
+	own, all := k.conn.backlog.of(k.cost()), &k.conn.server.backlog
 	if *own >= freeBacklogBytes && all.Load() >= maxBacklogBytes {
 		return false
 	}
-	k.backlogged = k.in.firstLen
+	k.backlogged = k.cost()
 	*own += k.backlogged
 	all.Add(int64(k.backlogged))
 	return true

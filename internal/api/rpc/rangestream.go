@@ -82,6 +82,7 @@ func (s *kvServer) sendChunk(ctx context.Context, stream grpc.ServerStream, r *p
 // are small, the number of keys in one grows; its bytes are always limited. Each chunk authorizes the caller
 // for the whole range again, so revoking the permission ends the stream.
 func (s *kvServer) sendChunks(ctx context.Context, stream grpc.ServerStream, r *pb.RangeRequest, q mvcc.RangeQuery, memory *admission.Reading) error {
+	memory.InChunks()
 	limit := r.Limit
 	q.MaxBytes = int64(s.maxBytes)
 	var first *mvcc.RangeResult // its revision and count are those of the whole stream

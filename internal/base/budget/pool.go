@@ -2,6 +2,7 @@ package budget
 
 import (
 	"cmp"
+	"container/list"
 	"context"
 	"slices"
 	"sync"
@@ -62,7 +63,7 @@ type account struct {
 	held    int64
 	served  int64 // the virtual time at which its next share starts
 
-	queue []*Share // of a connection
+	queue list.List // of a connection: its waiting shares
 
 	clock       int64 // of an owner: virtual time among its connections
 	connections int64 // of an owner
@@ -142,7 +143,7 @@ func (p *Pool) enqueue(c Client, bytes int64, patient bool) (*Share, error) {
 		p.count(c, Counts{Refused: 1})
 		return nil, p.busyError()
 	}
-	if len(a.queue) == 0 {
+	if a.queue.Len() == 0 {
 		p.backlogged = append(p.backlogged, a)
 		a.served = max(a.served, a.owner.clock)
 	}
@@ -150,7 +151,7 @@ func (p *Pool) enqueue(c Client, bytes int64, patient bool) (*Share, error) {
 		a.owner.served = max(a.owner.served, p.clock)
 	}
 	s.granted, s.state = make(chan struct{}), queued
-	a.queue = append(a.queue, s)
+	s.place = a.queue.PushBack(s)
 	p.addWaiting(s, 1)
 	p.count(c, Counts{Delayed: 1})
 	p.dispatch()
@@ -214,7 +215,7 @@ func (p *Pool) dispatch() {
 			}
 			return cmp.Compare(a.served, b.served)
 		})
-		s := a.queue[0]
+		s := a.queue.Front().Value.(*Share)
 		if !p.admit(s, true) {
 			return
 		}
@@ -229,9 +230,8 @@ func (p *Pool) dispatch() {
 
 func (p *Pool) unqueue(s *Share) {
 	a := s.account
-	i := slices.Index(a.queue, s)
-	if a.queue = slices.Delete(a.queue, i, i+1); len(a.queue) == 0 {
-		i = slices.Index(p.backlogged, a)
+	if a.queue.Remove(s.place); a.queue.Len() == 0 {
+		i := slices.Index(p.backlogged, a)
 		p.backlogged = slices.Delete(p.backlogged, i, i+1)
 	}
 	p.addWaiting(s, -1)

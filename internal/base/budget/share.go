@@ -1,6 +1,9 @@
 package budget
 
-import "time"
+import (
+	"container/list"
+	"time"
+)
 
 // shareState says what a share counts for.
 type shareState uint8
@@ -23,7 +26,8 @@ type Share struct {
 	// The pool's mutex guards these.
 	bytes int64
 	state shareState
-	paid  bool // it comes from Acquire, so it need not queue again to grow
+	place *list.Element // in the queue of its connection
+	paid  bool          // it comes from Acquire, so it need not queue again to grow
 	peer  Peer
 	least int64 // see Shrinkable; 0 if the share cannot shrink
 
