@@ -92,7 +92,8 @@ func awaitBackup(ctx context.Context, x *cmdline.Connection, wait time.Duration)
 				}{cmdline.FormatTime(began), JSONBackups(stores)})
 		}
 		if time.Since(began) > wait {
-			return fmt.Errorf("the continuous backup in %s still lacks something after %v: %s", behind.Store, wait, cmp.Or(behind.Problem, `"keelson doctor" says why`))
+			const advice = `"keelson doctor" says why. The first copy of a large store takes minutes: --wait sets a longer limit`
+			return fmt.Errorf("the continuous backup in %s still lacks something after %v: %s", behind.Store, wait, cmp.Or(behind.Problem, advice))
 		}
 		if !ctxtime.Sleep(ctx, backupPollInterval) {
 			return context.Cause(ctx)

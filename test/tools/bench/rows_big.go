@@ -249,7 +249,7 @@ func (b *bigStore) backUp(ctx context.Context) error {
 
 // awaitBackup returns when the server's backup has all that it has applied.
 func (s *server) awaitBackup(ctx context.Context) error {
-	return s.command(ctx, "backup", "now", "--endpoints", s.address, "--command-timeout", "1h")
+	return s.command(ctx, "backup", "now", "--endpoints", s.address, "--wait", "1h")
 }
 
 func (b *bigStore) restore(ctx context.Context) error {
