@@ -8,6 +8,7 @@ import (
 	"os/exec"
 	"slices"
 	"sync/atomic"
+	"syscall"
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -37,7 +38,7 @@ type bigStore struct {
 	pods int
 	// bytes is the size of the values that a step handles.
 	bytes float64
-	// alone are the background puts before a member joins, and more the figures of a step besides the usual ones.
+	// alone are the background puts before a member joins, and more the figures of a step besides or instead of the usual ones.
 	alone measurement
 	more  figures
 }
@@ -142,11 +143,11 @@ func (b *bigStore) measure(ctx context.Context, step bigStep) (figures, error) {
 	if err != nil {
 		return nil, err
 	}
-	f := figures{bigTime.name: took, streamRate.name: b.bytes / 1e6 / took}
-	maps.Copy(f, b.more)
-	if step.id != "bigrestore" { // its work is done by another process
-		f[bigCPU.name], f[bigWritten.name], f[peakResident.name] = used.serverCPU.Seconds(), float64(used.written)/1e6, peak
+	f := figures{
+		bigTime.name: took, streamRate.name: b.bytes / 1e6 / took,
+		bigCPU.name: used.serverCPU.Seconds(), bigWritten.name: float64(used.written) / 1e6, peakResident.name: peak,
 	}
+	maps.Copy(f, b.more)
 	return f, b.checkPods(b.server)
 }
 
@@ -249,7 +250,8 @@ func (b *bigStore) backUp(ctx context.Context) error {
 
 // awaitBackup returns when the server's backup has all that it has applied.
 func (s *server) awaitBackup(ctx context.Context) error {
-	return s.command(ctx, "backup", "now", "--endpoints", s.address, "--wait", "1h")
+	_, err := s.command(ctx, "backup", "now", "--endpoints", s.address, "--wait", "1h")
+	return err
 }
 
 func (b *bigStore) restore(ctx context.Context) error {
@@ -257,9 +259,14 @@ func (b *bigStore) restore(ctx context.Context) error {
 	if err := os.RemoveAll(b.dir); err != nil {
 		return err
 	}
-	if err := b.command(ctx, "restore", "--from", b.backupURL(), "--data-dir", b.dir, "--name", b.config.name,
-		"--initial-cluster", b.config.initialCluster, "--initial-advertise-peer-urls", "http://"+b.config.peer); err != nil {
+	used, err := b.command(ctx, "restore", "--from", b.backupURL(), "--data-dir", b.dir, "--name", b.config.name,
+		"--initial-cluster", b.config.initialCluster, "--initial-advertise-peer-urls", "http://"+b.config.peer)
+	if err != nil {
 		return err
+	}
+	b.more = figures{ // the command does the work, not the server
+		bigCPU.name:     time.Duration(used.Utime.Nano() + used.Stime.Nano()).Seconds(),
+		bigWritten.name: float64(used.Oublock) * sectorSize / 1e6, peakResident.name: float64(used.Maxrss) / 1024,
 	}
 	return b.restart(ctx, b.dir)
 }
@@ -275,11 +282,13 @@ func (b *bigStore) fillEtcd(ctx context.Context) error {
 	return b.put(s, b.pods, 1)
 }
 
-func (s *server) command(ctx context.Context, args ...string) error {
-	if out, err := exec.CommandContext(ctx, s.product.binary, args...).CombinedOutput(); err != nil {
-		return fmt.Errorf("%s: %w: %s", args[0], err, out)
+// command runs a command of the server's program, and returns what it has used.
+func (s *server) command(ctx context.Context, args ...string) (*syscall.Rusage, error) {
+	cmd := exec.CommandContext(ctx, s.product.binary, args...)
+	if out, err := cmd.CombinedOutput(); err != nil {
+		return nil, fmt.Errorf("%s: %w: %s", args[0], err, out)
 	}
-	return nil
+	return cmd.ProcessState.SysUsage().(*syscall.Rusage), nil
 }
 
 // bigTable returns the figures of the large store. It is empty without them.
