@@ -35,7 +35,7 @@ type runawayRow struct {
 	id, title string
 	kinds     []runaway.Kind
 	times     int
-	duration  time.Duration // long enough for a list that shares the processors with the other runaways
+	duration  time.Duration
 }
 
 func runawayRows() []runawayRow {
