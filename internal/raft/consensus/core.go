@@ -183,10 +183,10 @@ func (c *Core) Tick(now time.Time, w Work) {
 	c.unreachable = 0
 	c.discountPause()
 	c.reportLateHeartbeat()
+	c.updateProgress() // first: once per election timeout, raft's tick forgets who has responded
 	c.tickElection()
 	c.expireProposals()
 	c.retryReads(false)
-	c.updateProgress()
 	c.checkLag()
 	c.checkLeadership(w)
 	c.renewLease()

@@ -406,7 +406,7 @@ func TestRemovedMemberStops(t *testing.T) {
 		if took := time.Since(start); took >= follower.opts.Election { // in synctest's time
 			t.Errorf("the next leader was elected only after %v: leadership was not transferred before the removal", took)
 		}
-		if err := w.group.Wait(); !errors.Is(err, replication.ErrRemoved) {
+		if err := awaitRemoval(w, follower); !errors.Is(err, replication.ErrRemoved) {
 			t.Fatalf("the member stopped with %v", err)
 		}
 		delete(c.members, removed)
