@@ -6,3 +6,5 @@ package etcddir
 func (d *Database) readInOrder() (done func() error, err error) {
 	return func() error { return nil }, nil
 }
+
+func (d *Database) releasePages() error { return nil }

@@ -3,6 +3,7 @@
 package etcddir
 
 import (
+	"errors"
 	"fmt"
 	"unsafe"
 
@@ -12,14 +13,16 @@ import (
 // readInOrder enables the kernel's read-ahead for the database's memory map until the returned function is called.
 // bbolt disables it when it opens a file, which makes every page of a sequential read a disk access of its own.
 func (d *Database) readInOrder() (done func() error, err error) {
-	info := d.db.Info()
-	start := *(*unsafe.Pointer)(unsafe.Pointer(&info.Data)) // the address, which bbolt returns as a uintptr
-	pages := unsafe.Slice((*byte)(start), d.Size())
-	advise := func(advice int) error {
-		if err := unix.Madvise(pages, advice); err != nil {
-			return fmt.Errorf("set the read-ahead of %s: %w", d.path, err)
-		}
-		return nil
+	return func() error { return errors.Join(d.advise(unix.MADV_RANDOM), d.releasePages()) }, d.advise(unix.MADV_NORMAL)
+}
+
+// releasePages takes the pages of the map out of this process. The next access maps them again.
+func (d *Database) releasePages() error { return d.advise(unix.MADV_DONTNEED) }
+
+func (d *Database) advise(advice int) error {
+	start := *(*unsafe.Pointer)(unsafe.Pointer(&d.mappedAt))
+	if err := unix.Madvise(unsafe.Slice((*byte)(start), d.mapped), advice); err != nil {
+		return fmt.Errorf("advise the kernel on the map of %s: %w", d.path, err)
 	}
-	return func() error { return advise(unix.MADV_RANDOM) }, advise(unix.MADV_NORMAL)
+	return nil
 }

@@ -8,7 +8,6 @@ import (
 	"runtime/debug"
 	"syscall"
 	"time"
-	"unsafe"
 
 	"go.etcd.io/bbolt"
 	bbolterrors "go.etcd.io/bbolt/errors"
@@ -35,7 +34,11 @@ type Database struct {
 	path string
 	db   *bbolt.DB
 	tx   *bbolt.Tx
-	base unsafe.Pointer // address to which references are relative
+
+	file     *os.File // bbolt's, which closes it
+	mappedAt uintptr  // the address of the file's map
+	mapped   int64    // bytes of the database in the map: less than Size if the file is cut short
+	copied   []byte   // values with a Ref that are not in the map
 }
 
 // OpenDatabase opens the database file of a server or a backup snapshot and reads its small tables. The error
@@ -52,12 +55,18 @@ func OpenDatabase(path string) (_ *Database, err error) {
 	d := &Database{path: path}
 	err = d.guard(func() error {
 		// A read-only bbolt takes a shared lock, which excludes etcd's exclusive one.
-		db, err := bbolt.Open(path, 0, &bbolt.Options{ReadOnly: true, Timeout: lockTimeout})
+		db, err := bbolt.Open(path, 0, &bbolt.Options{ReadOnly: true, Timeout: lockTimeout, OpenFile: d.openFile})
 		if err != nil {
 			return err
 		}
-		d.db = db
-		d.tx, err = db.Begin(false)
+		d.db, d.mappedAt = db, db.Info().Data
+		if d.tx, err = db.Begin(false); err != nil {
+			return err
+		}
+		locked, err := d.file.Stat()
+		if err == nil {
+			d.mapped = min(d.Size(), locked.Size())
+		}
 		return err
 	})
 	if errors.Is(err, bbolterrors.ErrTimeout) {
@@ -72,6 +81,11 @@ func OpenDatabase(path string) (_ *Database, err error) {
 		return nil, errors.Join(err, d.Close())
 	}
 	return d, nil
+}
+
+func (d *Database) openFile(path string, flag int, mode os.FileMode) (_ *os.File, err error) {
+	d.file, err = os.OpenFile(path, flag, mode)
+	return d.file, err
 }
 
 // Close closes the file and releases the lock.

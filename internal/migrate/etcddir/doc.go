@@ -15,7 +15,7 @@
 //
 // # Goroutines
 //
-// None. A Dir must not be used concurrently.
+// None. A Dir must not be used concurrently, except for ReadValue.
 //
 // # Damage
 //

@@ -56,7 +56,11 @@ func (d *Database) Records(yield func(Record) error) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, done()) }()
+	resident := residency{d: d}
 	err = d.each(BucketKey, func(key, value []byte) error {
+		if err := resident.add(value); err != nil {
+			return err
+		}
 		at, deleted, ok := parsePosition(key)
 		if !ok {
 			return fmt.Errorf("%w: a record has the key %x, which is no revision", ErrDamaged, key)

@@ -6,32 +6,48 @@ import (
 	"unsafe"
 )
 
-// AppendRef appends to dst a reference from which Value returns the value again until the directory is
-// closed. It lets callers sort records without holding their values in memory: the database stays in the page
-// cache, as it did for etcd.
+// Ref names the value of a record until the database is closed. It lets callers sort records without holding their values in memory.
+type Ref struct {
+	offset int64 // in the file, or after its end in Database.copied
+	Len    int
+}
+
+// AppendRef appends the encoded Ref of a value that Records has yielded.
 func (d *Database) AppendRef(dst, value []byte) []byte {
-	at := unsafe.Pointer(unsafe.SliceData(value))
-	if d.base == nil {
-		d.base = at
+	offset := d.offsetOf(value)
+	if offset < 0 || offset >= d.mapped { // bbolt copies a bucket that fits into a fraction of a page
+		offset = d.mapped + int64(len(d.copied))
+		d.copied = append(d.copied, value...)
 	}
-	// The file is mapped as one piece, so offsets within it stay valid.
-	dst = binary.LittleEndian.AppendUint64(dst, uint64(uintptr(at)-uintptr(d.base)))
+	dst = binary.LittleEndian.AppendUint64(dst, uint64(offset))
 	return binary.LittleEndian.AppendUint32(dst, uint32(len(value)))
 }
 
-// Value appends to dst the value of a reference.
-func (d *Database) Value(dst, ref []byte) ([]byte, error) {
-	size := int(binary.LittleEndian.Uint32(ref[8:]))
-	if size == 0 {
-		return dst, nil
+// DecodeRef decodes the result of AppendRef. No bytes stand for the empty value.
+func DecodeRef(encoded []byte) Ref {
+	if len(encoded) == 0 {
+		return Ref{}
 	}
-	err := d.guard(func() error {
-		at := unsafe.Add(d.base, int64(binary.LittleEndian.Uint64(ref)))
-		dst = append(dst, unsafe.Slice((*byte)(at), size)...)
+	return Ref{offset: int64(binary.LittleEndian.Uint64(encoded)), Len: int(binary.LittleEndian.Uint32(encoded[8:]))}
+}
+
+// offsetOf returns the distance of a value from the start of the mapped file.
+func (d *Database) offsetOf(value []byte) int64 {
+	return int64(uintptr(unsafe.Pointer(unsafe.SliceData(value)))) - int64(d.mappedAt)
+}
+
+// ReadValue reads a value into the start of dst. Several goroutines may call it at once. It reads the file, not its map, in which
+// each page of a value would be a disk access of its own and would stay resident.
+func (d *Database) ReadValue(dst []byte, ref Ref) error {
+	if ref.offset >= d.mapped {
+		copy(dst[:ref.Len], d.copied[ref.offset-d.mapped:])
 		return nil
-	})
-	if err != nil {
-		return dst, fmt.Errorf("read a record: %w", err)
 	}
-	return dst, nil
+	if ref.offset+int64(ref.Len) > d.mapped {
+		return fmt.Errorf("%w: a record goes beyond the end of %s", ErrDamaged, d.path)
+	}
+	if _, err := d.file.ReadAt(dst[:ref.Len], ref.offset); err != nil {
+		return fmt.Errorf("read a record of %s: %w", d.path, err)
+	}
+	return nil
 }

@@ -67,17 +67,13 @@ func loadHistory(ctx context.Context, e *storage.Engine, src source, p *Progress
 // loadRecords adds the rows of the sorted records to the loader, and their rows of the revision index to the sorter index.
 func loadRecords(ctx context.Context, to *storage.Loader, src source, records, index *extsort.Sorter, p *Progress) (*indexBuilder, error) {
 	link := new(indexBuilder)
-	var value, reference []byte
+	var reference []byte
 	err := readAhead(func(yield func(key, value []byte) error) error {
-		return records.Each(withContextCheck(ctx, func(key, ref []byte) (err error) {
-			value = value[:0]
-			if len(ref) > 0 { // a tombstone has no value
-				if value, err = src.Value(value, ref); err != nil {
-					return err
-				}
-			}
-			return yield(key, value)
-		}))
+		values := valueWindow{from: src.Database, yield: yield}
+		if err := records.Each(withContextCheck(ctx, values.add)); err != nil {
+			return err
+		}
+		return values.flush()
 	}, func(key, record []byte) (err error) {
 		if err := link.add(key, record, index.Add); err != nil {
 			return err
