@@ -24,6 +24,11 @@ const (
 // bigQuota is the quota of the large store in bytes, which no size of it reaches.
 const bigQuota = "--quota-backend-bytes=274877906944"
 
+const bigImport = "bigimport"
+
+// bigStartTimeout bounds a start on the large store, which may include an import.
+const bigStartTimeout = time.Hour
+
 var (
 	bigTime    = metric{name: "duration", unit: "s"}
 	bigCPU     = metric{name: "CPU", unit: "s"}
@@ -64,7 +69,7 @@ func bigSteps() []bigStep {
 		{id: "bigcompact", title: "compaction after updates of a fifth", prepare: (*bigStore).supersede, do: (*bigStore).compact},
 		{id: "bigbackup", title: "start and first backup", do: (*bigStore).backUp},
 		{id: "bigrestore", title: "restore from the backup, and start", prepare: (*bigStore).backUp, do: (*bigStore).restore},
-		{id: "bigimport", title: "start on etcd's directory", prepare: (*bigStore).fillEtcd, do: func(b *bigStore, ctx context.Context) error {
+		{id: bigImport, title: "start on etcd's directory", prepare: (*bigStore).fillEtcd, do: func(b *bigStore, ctx context.Context) error {
 			return b.restart(ctx, b.dir+"-etcd")
 		}},
 	}
@@ -93,10 +98,7 @@ func measureBig(ctx context.Context, r *run, p product) (block, error) {
 		return nil, err
 	}
 	defer func() { b.kill() }()
-	for i, step := range bigSteps() {
-		if i > 0 && !r.chooses(step.id) {
-			continue
-		}
+	for _, step := range chosenBigSteps(r) {
 		r.logf("big: %s", step.title)
 		if found[step.id], err = b.measure(ctx, step); err != nil {
 			return nil, fmt.Errorf("%s: %w", step.id, err)
@@ -104,6 +106,16 @@ func measureBig(ctx context.Context, r *run, p product) (block, error) {
 		r.logf("big: %.4v", found[step.id]) // a large store takes an hour
 	}
 	return found, nil
+}
+
+// chosenBigSteps returns the chosen steps, after the load if one of them needs it. The import has pods of its own.
+func chosenBigSteps(r *run) []bigStep {
+	all := bigSteps()
+	chosen := slices.DeleteFunc(slices.Clone(all[1:]), func(s bigStep) bool { return !r.chooses(s.id) })
+	if r.chooses(all[0].id) || slices.ContainsFunc(chosen, func(s bigStep) bool { return s.id != bigImport }) {
+		return append(all[:1], chosen...)
+	}
+	return chosen
 }
 
 // podBytes returns the size of a running pod.
@@ -235,7 +247,7 @@ func (b *bigStore) restart(ctx context.Context, dir string, flags ...string) err
 		return err
 	}
 	b.server = s
-	_, err = s.awaitRead()
+	_, err = s.awaitReadWithin(bigStartTimeout)
 	return err
 }
 

@@ -129,8 +129,10 @@ func startReady(ctx context.Context, p product, dir string, flags ...string) (*s
 }
 
 // awaitRead waits until a linearizable read succeeds, and returns the time since the start of the process.
-func (s *server) awaitRead() (time.Duration, error) {
-	deadline := s.started.Add(startTimeout)
+func (s *server) awaitRead() (time.Duration, error) { return s.awaitReadWithin(startTimeout) }
+
+func (s *server) awaitReadWithin(limit time.Duration) (time.Duration, error) {
+	deadline := s.started.Add(limit)
 	var last error
 	for time.Now().Before(deadline) {
 		if err := s.alive(); err != nil {
@@ -141,7 +143,7 @@ func (s *server) awaitRead() (time.Duration, error) {
 		}
 		time.Sleep(readyPoll)
 	}
-	return 0, fmt.Errorf("%s did not answer within %v: %w; its log says:\n%s", s.product.name, startTimeout, last, s.logTail())
+	return 0, fmt.Errorf("%s did not answer within %v: %w; its log says:\n%s", s.product.name, limit, last, s.logTail())
 }
 
 // alive returns an error if the process has exited.
