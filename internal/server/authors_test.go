@@ -56,7 +56,7 @@ func TestAuthorIsTheClient(t *testing.T) {
 		keys++
 		row, ok, err := s.data.machine.KV().Row(it.Pos())
 		if author := s.data.machine.Authors().Get(row.Author); !ok || err != nil || author != (state.Author{Address: "127.0.0.1"}) || row.Time == 0 {
-			t.Errorf("%s was written by %q at %d, %v", it.Key, author, row.Time, err)
+			t.Errorf("%s was written by %q at %d, %v", it.Key(), author, row.Time, err)
 		}
 		return true
 	})

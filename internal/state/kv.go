@@ -68,7 +68,7 @@ func (m *Machine) moveLease(key []byte, old *mvcc.Item, leaseID int64) {
 		return
 	}
 	if old != nil && old.Lease != 0 {
-		m.leases.Detach(lease.ID(old.Lease), old.Key)
+		m.leases.Detach(lease.ID(old.Lease), old.Key())
 	}
 	if leaseID != 0 {
 		m.leases.Attach(lease.ID(leaseID), string(key))
@@ -94,7 +94,7 @@ func (m *Machine) deleteRange(tx *mvcc.Tx, r *pb.DeleteRangeRequest) (*pb.Delete
 	deleted := tx.Delete(r.Key, r.RangeEnd)
 	for _, it := range deleted {
 		if it.Lease != 0 {
-			m.leases.Detach(lease.ID(it.Lease), it.Key)
+			m.leases.Detach(lease.ID(it.Lease), it.Key())
 		}
 	}
 	response.Deleted = int64(len(deleted))
@@ -110,7 +110,7 @@ func keyValue(look reader, it *mvcc.Item) (*mvccpb.KeyValue, error) {
 	}
 	kv := new(mvccpb.KeyValue)
 	if err := proto.Unmarshal(record, kv); err != nil {
-		return nil, fmt.Errorf("read the record of %q: %w", it.Key, err)
+		return nil, fmt.Errorf("read the record of %q: %w", it.Key(), err)
 	}
 	return kv, nil
 }

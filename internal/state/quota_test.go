@@ -28,7 +28,7 @@ func (f *fixture) held(prefix string) (a quota.Amount) {
 	v := f.m.KV().View()
 	defer v.Close()
 	v.Items([]byte{0}, []byte{0}, func(it *mvcc.Item) bool {
-		if strings.HasPrefix(it.Key, prefix) {
+		if strings.HasPrefix(it.Key(), prefix) {
 			kv, err := keyValue(v, it)
 			f.must(err)
 			a.Bytes, a.Keys = a.Bytes+int64(len(kv.Key)+len(kv.Value)), a.Keys+1

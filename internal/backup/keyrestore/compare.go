@@ -103,9 +103,9 @@ func (p *Plan) comparePage(ctx context.Context, past *mvcc.View, key, end []byte
 			err = proto.Unmarshal(record, then.Kv)
 		}
 		if err == nil {
-			err = p.add(ctx, &keelsonpb.UndoneKey{Key: then.Kv.Key, Current: present[it.Key], Restored: then})
+			err = p.add(ctx, &keelsonpb.UndoneKey{Key: then.Kv.Key, Current: present[it.Key()], Restored: then})
 		}
-		delete(present, it.Key)
+		delete(present, it.Key())
 		return err == nil
 	})
 	for _, kv := range now {

@@ -300,7 +300,7 @@ func TestCommandsTakeEffectOnce(t *testing.T) {
 	}
 	view.Items([]byte{0}, []byte{0}, func(it *mvcc.Item) bool {
 		if it.Version != 1 {
-			t.Errorf("command %s took effect %d times", it.Key, it.Version)
+			t.Errorf("command %s took effect %d times", it.Key(), it.Version)
 		}
 		return true
 	})

@@ -102,7 +102,7 @@ func (c *ConsistencyChecker) describeRevision(rev mvcc.Rev) string {
 	named := 0
 	view.Items([]byte{0}, []byte{0}, func(it *mvcc.Item) bool {
 		if it.Mod == rev && named < maxLoggedKeys {
-			text += fmt.Sprintf(", key %q", it.Key)
+			text += fmt.Sprintf(", key %q", it.Key())
 			named++
 		}
 		return named < maxLoggedKeys

@@ -50,7 +50,7 @@ func compareItem(look Reader, c *pb.Compare, it *mvcc.Item) (bool, error) {
 	if c.Target != pb.Compare_VALUE {
 		return evalRelation(c, compareField(c, it)), nil
 	}
-	value, _, _, err := look.CurrentValue([]byte(it.Key))
+	value, _, _, err := look.CurrentValue([]byte(it.Key()))
 	if err != nil {
 		return false, err
 	}

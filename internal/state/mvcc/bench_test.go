@@ -220,7 +220,7 @@ func BenchmarkTree(b *testing.B) {
 	for i := range items {
 		binary.BigEndian.PutUint64(key[:], uint64(i+1)*0x9e3779b97f4a7c15)
 		items[i] = fmt.Sprintf("/registry/things/%x", key)
-		t.put(items[i], func(*Item) *Item { return &Item{Key: items[i]} })
+		t.put(items[i], func(*Item) *Item { return newItem(items[i], Pos{}) })
 	}
 	b.Run("get", func(b *testing.B) {
 		i := 0

@@ -71,7 +71,7 @@ func (s *Store) rememberedRecord(it *Item) ([]byte, error) {
 	if read := slot.Load(); read != nil && read.at == it.Pos() {
 		return read.record, nil
 	}
-	if e := it.event.Load(); e != nil {
+	if e := s.slots.get(it); e != nil {
 		return e.KV, nil
 	}
 	kv, err := s.itemRecord(it)

@@ -14,7 +14,7 @@
 // reader was rejected: opening one costs several microseconds, and counting with it costs a scan of the whole
 // range.
 //
-// Recent changes are in a ring of Events, each encoded once in the form that watchers receive. An Item points
+// Recent changes are in a ring of Events, each encoded once in the form that watchers receive. An Item leads
 // to its Event while that is in the ring, so recent records are read from memory. The changes of an
 // unpublished group are always in memory, so the engine's batch need not be readable.
 //
@@ -37,7 +37,7 @@
 // Invariants. Each command that changes keys increases the revision by one. All changes of a command share
 // its revision and are ordered by sub-revision. Rows at or after the compact revision are never removed.
 //
-// Limits. The index needs about 100 bytes of memory per key, plus the key. Options bounds the ring and the
+// Limits. The index needs about 70 bytes of memory per key, plus the key. Options bounds the ring and the
 // cached records. There are at most maxOldIndexes indexes of older revisions, with at most maxUndoneChanges
 // changes each. One revision has fewer than 2^31 changes.
 package mvcc

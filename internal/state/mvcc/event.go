@@ -36,7 +36,7 @@ type Event struct {
 
 	// frameWithPrev is the encoded field "events" with the previous record, created at first use.
 	frameWithPrev atomic.Pointer[[]byte]
-	// item is the index entry that points to this event. Eviction clears that pointer. Only the writer reads
+	// item is the index entry that leads to this event. Eviction clears that link. Only the writer reads
 	// item.
 	item *Item
 	// addedToRing is set if the event was added to the ring, which counts its bytes.
@@ -95,10 +95,10 @@ func newFrame(kvLen int, del bool) []byte {
 
 // newPut creates the event of a put.
 func newPut(it *Item, value []byte, prev Pos) *Event {
-	n := recordLen(len(it.Key), len(value), it.Create, it.Mod, it.Version, it.Lease)
+	n := recordLen(len(it.Key()), len(value), it.Create, it.Mod, it.Version, it.Lease)
 	f := newFrame(n, false)
-	f = appendRecord(f, it.Key, value, it.Create, it.Mod, it.Version, it.Lease)
-	return &Event{Pos: it.Pos(), Key: it.Key, KV: f[len(f)-n:], Prev: prev, frame: f}
+	f = appendRecord(f, it.Key(), value, it.Create, it.Mod, it.Version, it.Lease)
+	return &Event{Pos: it.Pos(), Key: it.Key(), KV: f[len(f)-n:], Prev: prev, frame: f}
 }
 
 // newDelete creates the event of a delete.

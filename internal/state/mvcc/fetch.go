@@ -51,7 +51,7 @@ func (f *fetcher) close() (err error) {
 
 // add appends an item's record to a result.
 func (f *fetcher) add(dst *resultWriter, it *Item) error {
-	if e := it.event.Load(); e != nil {
+	if e := f.s.slots.get(it); e != nil {
 		dst.addFrame(e.rangeFrame())
 		return nil
 	}
@@ -73,7 +73,7 @@ func (f *fetcher) add(dst *resultWriter, it *Item) error {
 
 // record returns an item's record. The caller must not change it.
 func (f *fetcher) record(it *Item) ([]byte, error) {
-	if e := it.event.Load(); e != nil {
+	if e := f.s.slots.get(it); e != nil {
 		return e.KV, nil
 	}
 	if f.single {
@@ -86,12 +86,12 @@ func (f *fetcher) record(it *Item) ([]byte, error) {
 // readFrame reads an item's record as a field "kvs", with one allocation.
 func (s *Store) readFrame(it *Item) ([]byte, error) {
 	const pad = 1 + binary.MaxVarintLen32
-	buf, ok, err := s.readVersion(it.Key, it.Pos(), it.large(), pad)
+	buf, ok, err := s.readVersion(it.Key(), it.Pos(), it.large(), pad)
 	if err != nil {
 		return nil, err
 	}
 	if !ok {
-		return nil, missingRecordError(it.Key)
+		return nil, missingRecordError(it.Key())
 	}
 	n := uint64(len(buf) - pad)
 	from := pad - varintLen(n)
@@ -115,7 +115,7 @@ func (f *fetcher) seek(it *Item) ([]byte, error) {
 		}
 		f.it = iter
 	}
-	f.want = storage.AppendRecordKey(f.want[:0], it.Key, int64(it.Mod), it.Sub)
+	f.want = storage.AppendRecordKey(f.want[:0], it.Key(), int64(it.Mod), it.Sub)
 	ok := false
 	if f.positioned {
 		for range maxItersBeforeSeek {
@@ -136,11 +136,11 @@ func (f *fetcher) seek(it *Item) ([]byte, error) {
 		if err := f.it.Error(); err != nil {
 			return nil, err
 		}
-		return nil, missingRecordError(it.Key)
+		return nil, missingRecordError(it.Key())
 	}
 	kv := f.it.Value()
 	if len(kv) == 0 {
-		return nil, missingRecordError(it.Key)
+		return nil, missingRecordError(it.Key())
 	}
 	return f.large.Record(f.stored, kv)
 }

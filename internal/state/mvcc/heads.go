@@ -81,13 +81,13 @@ func (n *node) rebuildHeads() {
 		n.heads = heads{}
 		return
 	}
-	n.heads.prefix = sharedPrefix(n.items[0].Key, n.items[len(n.items)-1].Key)
+	n.heads.prefix = sharedPrefix(n.items[0].Key(), n.items[len(n.items)-1].Key())
 	if n.heads.shared || cap(n.heads.list) < len(n.items) || cap(n.heads.list) > leafMax+1 {
 		n.heads.list, n.heads.shared = make([]uint32, 0, cap(n.items)), false
 	}
 	list := n.heads.list[:0]
 	for _, it := range n.items {
-		list = append(list, headOf(it.Key[len(n.heads.prefix):]))
+		list = append(list, headOf(it.Key()[len(n.heads.prefix):]))
 	}
 	n.heads.list = list
 }

@@ -5,20 +5,48 @@ import (
 	"unsafe"
 )
 
-// Item is the metadata of a live key in the index. It is immutable except for the pointer to its event, and a length that is learned later.
+// Item is the metadata of a live key in the index. It is immutable except for the slot of its event, and a length that is learned later.
+//
+// The key follows the struct in the same allocation, so an Item is never copied. It must have no pointers: each cycle of Go's
+// collector marks all items, but need not read them.
 type Item struct {
-	Key         string
 	Create, Mod Rev
 	Version     int64
 	Lease       int64
-	// event points to the event that holds the newest record while it is in the ring, and is nil afterwards.
-	// The writer sets it before the item becomes visible and clears it on eviction; readers load it once and
-	// use the event that they got.
-	event atomic.Pointer[Event]
-	Sub   int32
+	Sub         int32
+	keyLen      uint32
+	// slot finds the event that holds the newest record while it is in the ring, and is 0 afterwards: see eventSlots.
+	slot atomic.Uint32
 	// record has the length of the record, or 0 while that is not known, and largeBit if the record is known to be a large one.
 	record atomic.Uint32
 }
+
+// newItem returns an item with a copy of a key, for the version at a position.
+func newItem(key string, at Pos) *Item {
+	const word = 8
+	words := make([]uint64, (int(unsafe.Sizeof(Item{}))+len(key)+word-1)/word)
+	it := (*Item)(unsafe.Pointer(unsafe.SliceData(words)))
+	it.Mod, it.Sub, it.keyLen = at.Rev, at.Sub, uint32(len(key))
+	copy(it.keyBytes(), key)
+	return it
+}
+
+// storedItem returns the item of a record that was read from the engine.
+func storedItem(r record, sub int32) *Item {
+	it := newItem(unsafeString(r.key), Pos{r.mod, sub})
+	it.Create, it.Version, it.Lease = r.create, r.version, r.lease
+	return it
+}
+
+func (it *Item) keyBytes() []byte {
+	if it.keyLen == 0 {
+		return nil // a pointer must not point past its allocation
+	}
+	return unsafe.Slice((*byte)(unsafe.Add(unsafe.Pointer(it), unsafe.Sizeof(*it))), it.keyLen)
+}
+
+// Key returns the key. It keeps the item in memory.
+func (it *Item) Key() string { return unsafeString(it.keyBytes()) }
 
 const largeBit = 1 << 31
 

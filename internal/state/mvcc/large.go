@@ -26,7 +26,7 @@ func (w *Writer) setRecord(e *Event, record []byte) (large bool) {
 	}
 	it := e.item
 	it.setLarge()
-	w.head = appendRecord(w.head[:0], it.Key, nil, it.Create, it.Mod, it.Version, it.Lease)
+	w.head = appendRecord(w.head[:0], it.Key(), nil, it.Create, it.Mod, it.Version, it.Lease)
 	w.b.SetLargeRecord(e.Key, int64(e.Pos.Rev), e.Pos.Sub, w.head, record)
 	return true
 }

@@ -189,10 +189,10 @@ func (f *fetcher) cachedRecords(n *node, fill bool) (*leafRecords, error) {
 // If fill is set, it caches a leaf whose records are read often. The caller must not change the result.
 func (s *Store) itemFrame(leaf *node, i int, fill bool) ([]byte, error) {
 	it := leaf.items[i]
-	if e := it.event.Load(); e != nil {
+	if e := s.slots.get(it); e != nil {
 		return e.rangeFrame(), nil
 	}
-	f := s.newFetcher(span{lo: leaf.items[0].Key, kind: spanFrom}, len(leaf.items))
+	f := s.newFetcher(span{lo: leaf.items[0].Key(), kind: spanFrom}, len(leaf.items))
 	if w, _ := f.cachedRecords(leaf, false); w != nil {
 		return w.frames[w.offset(i):w.ends[i]:w.ends[i]], nil
 	}
@@ -212,7 +212,7 @@ func (f *fetcher) cacheLeaf(n *node) (*leafRecords, error) {
 	w.used.Store(true)
 	f.scratch = f.scratch[:0]
 	for _, it := range n.items {
-		if e := it.event.Load(); e != nil {
+		if e := f.s.slots.get(it); e != nil {
 			f.scratch = append(f.scratch, e.rangeFrame()...)
 		} else {
 			kv, err := f.seek(it)

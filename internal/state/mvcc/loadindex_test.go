@@ -40,7 +40,7 @@ func TestIndexIsLoadedInParts(t *testing.T) {
 		mustSucceed(t, err)
 		for _, leaf := range b.tree.level {
 			for _, it := range leaf.items {
-				all = append(all, version{it.Key, it.Pos(), it.large()})
+				all = append(all, version{it.Key(), it.Pos(), it.large()})
 			}
 		}
 		built := b.tree.finish()

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strings"
 	"sync"
 	"sync/atomic"
 )
@@ -194,15 +193,7 @@ func (r *reader) undoChange(t *tree, rev Rev, c *Event) error {
 	if !ok || !good || rec.mod != c.Prev.Rev {
 		return missingRecordError(c.Key)
 	}
-	t.put(c.Key, func(old *Item) *Item {
-		it := &Item{Create: rec.create, Mod: rec.mod, Sub: c.Prev.Sub, Version: rec.version, Lease: rec.lease}
-		if old != nil {
-			it.Key = old.Key
-		} else {
-			it.Key = strings.Clone(c.Key)
-		}
-		return it
-	})
+	t.put(c.Key, func(*Item) *Item { return storedItem(rec, c.Prev.Sub) })
 	return nil
 }
 

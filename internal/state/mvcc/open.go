@@ -133,7 +133,7 @@ func decodeItem(key, val []byte) (it *Item, shared []byte, err error) {
 	if !ok || r.mod != Rev(rev) {
 		return nil, nil, &storage.DamagedError{Table: "records", Key: bytes.Clone(key), Reason: "the record cannot be read"}
 	}
-	it = &Item{Key: string(r.key), Create: r.create, Mod: r.mod, Sub: sub, Version: r.version, Lease: r.lease}
+	it = storedItem(r, sub)
 	if storage.IsReference(val) {
 		it.setLarge()
 	} else {

@@ -96,7 +96,7 @@ func (r *reader) rangeOneKey(p plan, sp span, res *RangeResult) error {
 
 // addKeyOnly adds an item without its value, for a query for keys only. The record comes from the index.
 func (w *resultWriter) addKeyOnly(p plan, it *Item) {
-	w.addMetadata(it.Key, it.Create, it.Mod, it.Version, p.keyOnlyLease(it))
+	w.addMetadata(it.Key(), it.Create, it.Mod, it.Version, p.keyOnlyLease(it))
 	w.endFrame()
 }
 
@@ -123,7 +123,7 @@ func (r *reader) streamByIndex(ctx context.Context, p plan, sp span, res *RangeR
 	var c cursor
 	c.seek(r.root, sp.lo)
 	// Caching reads whole leaves, so the lower bound of the iterator is the start of the first leaf.
-	fetch := r.newFetcher(span{lo: c.leaf.items[0].Key, kind: spanFrom}, limit)
+	fetch := r.newFetcher(span{lo: c.leaf.items[0].Key(), kind: spanFrom}, limit)
 	defer func() {
 		if cerr := fetch.close(); err == nil {
 			err = cerr
@@ -140,7 +140,7 @@ func (r *reader) streamByIndex(ctx context.Context, p plan, sp span, res *RangeR
 		}
 		n := res.N - before
 		if res.N == limit || f.full(&p.RangeQuery) {
-			res.LastKey = []byte(leaf.items[from+n-1].Key)
+			res.LastKey = []byte(leaf.items[from+n-1].Key())
 		}
 		c.skip(n)
 	}
@@ -153,7 +153,7 @@ func (r *reader) streamByIndex(ctx context.Context, p plan, sp span, res *RangeR
 func (r *reader) addLeaf(p plan, f *resultWriter, fetch *fetcher, leaf *node, from, to int) error {
 	if p.KeysOnly {
 		for _, it := range leaf.items[from:to] {
-			if f.addMetadata(it.Key, it.Create, it.Mod, it.Version, 0); f.full(&p.RangeQuery) {
+			if f.addMetadata(it.Key(), it.Create, it.Mod, it.Version, 0); f.full(&p.RangeQuery) {
 				break
 			}
 		}
@@ -222,7 +222,7 @@ func (r *reader) addItems(ctx context.Context, p plan, items []*Item, fetch *fet
 		} else if err := fetch.add(&f, it); err != nil {
 			return err
 		}
-		if res.LastKey = []byte(it.Key); f.full(&p.RangeQuery) {
+		if res.LastKey = []byte(it.Key()); f.full(&p.RangeQuery) {
 			break
 		}
 	}
@@ -286,7 +286,7 @@ func sortItems(ctx context.Context, p plan, items []*Item, fetch *fetcher, res *
 			}
 			rec, ok := decodeRecord(kv)
 			if !ok {
-				return nil, missingRecordError(it.Key)
+				return nil, missingRecordError(it.Key())
 			}
 			list[i].key.text = unsafeString(rec.value)
 		}

@@ -38,7 +38,7 @@ func (v *View) GuessRest(q RangeQuery) (bytes int64) {
 		return 0
 	}
 	eachItem(v.p.root, sp, func(it *Item) bool {
-		if bytes = keys * int64(len(it.Key)); !q.KeysOnly {
+		if bytes = keys * int64(len(it.Key())); !q.KeysOnly {
 			bytes = keys * int64(cmp.Or(it.length(), largeRecordBytes))
 		}
 		return false
@@ -132,7 +132,7 @@ func (f *fetcher) frameBytes(p plan, it *Item) (int64, error) {
 	n := it.length()
 	switch {
 	case p.KeysOnly:
-		n = recordLen(len(it.Key), 0, it.Create, it.Mod, it.Version, p.keyOnlyLease(it))
+		n = recordLen(len(it.Key()), 0, it.Create, it.Mod, it.Version, p.keyOnlyLease(it))
 	case n == 0:
 		kv, err := f.seek(it)
 		if err != nil {

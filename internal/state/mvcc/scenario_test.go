@@ -78,7 +78,7 @@ func (s *scenario) runTx(w *Writer, lines []string, out *strings.Builder) {
 		case "put":
 			prev := tx.Put([]byte(unescape(f[1])), []byte(f[2]), int64(intArg(f, "lease")))
 			if prev != nil {
-				fmt.Fprintf(out, "replaced version %d of %q\n", prev.Version, prev.Key)
+				fmt.Fprintf(out, "replaced version %d of %q\n", prev.Version, prev.Key())
 			}
 		case "del":
 			deleted := tx.Delete([]byte(unescape(f[1])), rangeEnd(f))

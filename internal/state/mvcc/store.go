@@ -71,6 +71,7 @@ type Store struct {
 	oldIndexes oldIndexes
 
 	recentReads recentReads
+	slots       eventSlots
 
 	// prevBytes is the memory of the ring's frames that include previous records, in bytes.
 	prevBytes atomic.Int64
@@ -116,7 +117,7 @@ func (s *Store) SlowReads() int64 { return s.engine.SlowReads() }
 func (s *Store) Leased(yield func(key string, lease int64) bool) {
 	var c cursor
 	for c.seek(s.pub.Load().root, ""); c.item() != nil; c.next() {
-		if it := c.item(); it.Lease != 0 && !yield(it.Key, it.Lease) {
+		if it := c.item(); it.Lease != 0 && !yield(it.Key(), it.Lease) {
 			return
 		}
 	}
@@ -124,15 +125,15 @@ func (s *Store) Leased(yield func(key string, lease int64) bool) {
 
 // itemRecord returns the newest record of an item, from memory or from the engine. The caller must not change it.
 func (s *Store) itemRecord(it *Item) ([]byte, error) {
-	if e := it.event.Load(); e != nil {
+	if e := s.slots.get(it); e != nil {
 		return e.KV, nil
 	}
-	kv, ok, err := s.readVersion(it.Key, it.Pos(), it.large(), 0)
+	kv, ok, err := s.readVersion(it.Key(), it.Pos(), it.large(), 0)
 	if err != nil {
 		return nil, err
 	}
 	if !ok {
-		return nil, missingRecordError(it.Key)
+		return nil, missingRecordError(it.Key())
 	}
 	return kv, nil
 }

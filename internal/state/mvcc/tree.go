@@ -67,13 +67,13 @@ func (n *node) find(key string) (i int, found bool) {
 	end := hi
 	for lo < hi {
 		m := int(uint(lo+hi) >> 1)
-		if n.items[m].Key < key {
+		if n.items[m].Key() < key {
 			lo = m + 1
 		} else {
 			hi = m
 		}
 	}
-	return lo, lo < end && n.items[lo].Key == key
+	return lo, lo < end && n.items[lo].Key() == key
 }
 
 // kid returns the index of the child that holds key.
@@ -207,11 +207,11 @@ func (t *tree) insert(n *node, key string, fill func(*Item) *Item, last bool) (a
 			return false, nil, ""
 		}
 		it := fill(nil)
-		t.keyBytes += int64(len(it.Key))
+		t.keyBytes += int64(len(it.Key()))
 		n.items = insertAt(n.items, i, it)
-		if len(n.items) > 1 && n.heads.hasPrefix(it.Key) {
+		if len(n.items) > 1 && n.heads.hasPrefix(it.Key()) {
 			n.heads.unshare(cap(n.items))
-			n.heads.list = insertAt(n.heads.list, i, headOf(it.Key[len(n.heads.prefix):]))
+			n.heads.list = insertAt(n.heads.list, i, headOf(it.Key()[len(n.heads.prefix):]))
 		} else {
 			n.rebuildHeads()
 		}
@@ -219,7 +219,7 @@ func (t *tree) insert(n *node, key string, fill func(*Item) *Item, last bool) (a
 			return true, nil, ""
 		}
 		right = t.splitLeaf(n, last && i == len(n.items)-1)
-		return true, right, right.items[0].Key
+		return true, right, right.items[0].Key()
 	}
 	i := n.kid(key)
 	kid := t.mutable(n.kids[i])
@@ -295,10 +295,10 @@ func (b *treeBuilder) add(it *Item) {
 		b.endLeaf()
 		b.leaf = &node{items: make([]*Item, 0, leafMax)}
 		b.level = append(b.level, b.leaf)
-		b.firsts = append(b.firsts, it.Key)
+		b.firsts = append(b.firsts, it.Key())
 	}
 	b.leaf.items = append(b.leaf.items, it)
-	b.keyBytes += int64(len(it.Key))
+	b.keyBytes += int64(len(it.Key()))
 }
 
 // addAll takes over the leaves of a builder with greater keys.
@@ -362,9 +362,9 @@ func (t *tree) verify() {
 			invariant.Check(len(n.items) <= leafMax, "a leaf holds at most its maximum")
 			invariant.Check(len(n.heads.list) == len(n.items), "a leaf has a head for each item")
 			for i, it := range n.items {
-				invariant.Check(n.heads.hasPrefix(it.Key) && n.heads.list[i] == headOf(it.Key[len(n.heads.prefix):]),
+				invariant.Check(n.heads.hasPrefix(it.Key()) && n.heads.list[i] == headOf(it.Key()[len(n.heads.prefix):]),
 					"a head is the start of its key")
-				keys = append(keys, it.Key)
+				keys = append(keys, it.Key())
 			}
 			return len(n.items)
 		}

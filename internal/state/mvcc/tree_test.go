@@ -12,7 +12,7 @@ import (
 type sortedItems []*Item
 
 func (n sortedItems) find(key string) (int, bool) {
-	return slices.BinarySearchFunc(n, key, func(it *Item, k string) int { return strings.Compare(it.Key, k) })
+	return slices.BinarySearchFunc(n, key, func(it *Item, k string) int { return strings.Compare(it.Key(), k) })
 }
 
 // treeKey returns short keys, keys with long common prefixes and keys with zero bytes.
@@ -43,7 +43,7 @@ func runTreeOps(t *testing.T, steps []byte) {
 			frozen, before = tr, slices.Clone(want)
 			tr.group++
 		case op < 10:
-			it := &Item{Key: key}
+			it := newItem(key, Pos{})
 			tr.put(key, func(old *Item) *Item {
 				if (old != nil) != found || found && old != want[i] {
 					t.Fatalf("put %q found %v", key, old)
@@ -80,7 +80,7 @@ func compareTree(t *testing.T, root *node, want sortedItems) {
 	i := 0
 	for c.seek(root, ""); c.item() != nil; c.next() {
 		if c.item() != want[i] {
-			t.Fatalf("item %d is %q, want %q", i, c.item().Key, want[i].Key)
+			t.Fatalf("item %d is %q, want %q", i, c.item().Key(), want[i].Key())
 		}
 		i++
 	}
@@ -88,7 +88,7 @@ func compareTree(t *testing.T, root *node, want sortedItems) {
 		t.Fatalf("walked %d items, want %d", i, len(want))
 	}
 	for i := 0; i < len(want); i += 1 + len(want)/17 {
-		key := want[i].Key
+		key := want[i].Key()
 		if root.get(key) != want[i] || root.get(key+"\x00nope") != nil {
 			t.Fatalf("get %q", key)
 		}
@@ -135,8 +135,8 @@ func TestTreeWithOrderedInsertsAndRemoval(t *testing.T) {
 			if order == "falling" {
 				k = n - 1 - i
 			}
-			it := &Item{Key: name(k)}
-			tr.put(it.Key, func(*Item) *Item { return it })
+			it := newItem(name(k), Pos{})
+			tr.put(it.Key(), func(*Item) *Item { return it })
 			want = append(want, it)
 			if i%1000 == 0 {
 				tr.group++
@@ -166,7 +166,7 @@ func TestBuiltTreeAcceptsInserts(t *testing.T) {
 	for _, n := range []int{0, 1, 2, leafMax, leafMax * kidsMax, 100_000} {
 		var want sortedItems
 		for i := range n {
-			want = append(want, &Item{Key: fmt.Sprintf("key-%08d", 2*i)})
+			want = append(want, newItem(fmt.Sprintf("key-%08d", 2*i), Pos{}))
 		}
 		var b treeBuilder
 		for _, it := range want {
@@ -177,9 +177,9 @@ func TestBuiltTreeAcceptsInserts(t *testing.T) {
 		tr.verify()
 		frozen, before := tr.root, slices.Clone(want)
 		for i := 0; i < n; i += 3 {
-			it := &Item{Key: fmt.Sprintf("key-%08d", 2*i+1)}
-			tr.put(it.Key, func(*Item) *Item { return it })
-			j, _ := want.find(it.Key)
+			it := newItem(fmt.Sprintf("key-%08d", 2*i+1), Pos{})
+			tr.put(it.Key(), func(*Item) *Item { return it })
+			j, _ := want.find(it.Key())
 			if n < 10_000 {
 				want = slices.Insert(want, j, it)
 			}

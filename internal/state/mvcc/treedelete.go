@@ -13,7 +13,7 @@ func (t *tree) remove(key string) *Item {
 	if old == nil {
 		return nil // avoids copying nodes
 	}
-	t.keyBytes -= int64(len(old.Key))
+	t.keyBytes -= int64(len(old.Key()))
 	t.root = t.mutable(t.root)
 	t.removeIn(t.root, key)
 	for !t.root.leaf() && len(t.root.kids) == 1 {

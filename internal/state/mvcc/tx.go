@@ -73,18 +73,16 @@ func (t *Tx) nextPos() Pos {
 func (t *Tx) Put(key, value []byte, lease int64) (prev *Item) {
 	w, at := t.w, t.nextPos()
 	w.tree.put(unsafeString(key), func(old *Item) *Item {
-		it := &Item{Create: at.Rev, Mod: at.Rev, Sub: at.Sub, Version: 1, Lease: lease}
+		it := newItem(unsafeString(key), at)
+		it.Create, it.Version, it.Lease = at.Rev, 1, lease
 		var was Pos
 		if old != nil {
-			it.Key, it.Create, it.Version = old.Key, old.Create, old.Version+1
+			it.Create, it.Version = old.Create, old.Version+1
 			was = old.Pos()
-		} else {
-			it.Key = string(key)
 		}
 		e := newPut(it, value, was)
-		e.item = it
 		it.setLength(len(e.KV))
-		it.event.Store(e)
+		w.s.slots.add(e, it)
 		w.addEvent(e, old)
 		prev = old
 		return it
@@ -100,8 +98,8 @@ func (t *Tx) Delete(key, end []byte) (deleted []*Item) {
 	})
 	for _, it := range deleted {
 		at := t.nextPos()
-		t.w.tree.remove(it.Key)
-		t.w.addEvent(newDelete(it.Key, at, it.Pos()), it)
+		t.w.tree.remove(it.Key())
+		t.w.addEvent(newDelete(it.Key(), at, it.Pos()), it)
 	}
 	return deleted
 }
@@ -111,7 +109,7 @@ func (w *Writer) addEvent(e *Event, old *Item) {
 	e.addedToRing, e.Time = true, w.time
 	if old != nil {
 		e.prevLarge = old.large()
-		if was := old.event.Load(); was != nil {
+		if was := w.s.slots.get(old); was != nil {
 			e.prevKV = was.KV
 			if was.Pos.Rev == e.Pos.Rev {
 				e.prevKV = was.prevKV // the record before this revision

@@ -140,7 +140,7 @@ func eachItem(root *node, sp span, yield func(*Item) bool) {
 	var c cursor
 	for c.seek(root, sp.lo); ; c.next() {
 		it := c.item()
-		if it == nil || sp.endsBefore(it.Key) || !yield(it) {
+		if it == nil || sp.endsBefore(it.Key()) || !yield(it) {
 			return
 		}
 	}

@@ -107,12 +107,11 @@ func (w *Writer) Publish() {
 	w.pending = w.pending[:0]
 }
 
-// evict removes the index's pointer to an event and returns the bytes that the event held in addition to its
+// evict removes the index's link to an event and returns the bytes that the event held in addition to its
 // size.
 func (s *Store) evict(e *Event) (held int64) {
 	if e.item != nil {
-		e.item.event.CompareAndSwap(e, nil)
-		e.item = nil
+		invariant.Check(s.slots.removeOldest() == e, "events leave the ring in the order in which they were made")
 	}
 	if f := e.frameWithPrev.Swap(s.evictedFrame); f != nil {
 		held = int64(len(*f))

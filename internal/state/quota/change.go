@@ -74,9 +74,9 @@ func (c *Change) Put(r *pb.PutRequest) {
 func (c *Change) Delete(key, end []byte) {
 	view, r := c.table.working, keyRange{string(key), string(end)}
 	c.tx.Items(key, end, func(it *mvcc.Item) bool {
-		_, replaced := c.written[it.Key]
-		if prefix := view.longest(it.Key); prefix >= 0 && !replaced {
-			c.add(prefix, it.Key, Amount{}.minus(c.stored(it)))
+		_, replaced := c.written[it.Key()]
+		if prefix := view.longest(it.Key()); prefix >= 0 && !replaced {
+			c.add(prefix, it.Key(), Amount{}.minus(c.stored(it)))
 		}
 		return c.err == nil
 	})
@@ -91,7 +91,7 @@ func (c *Change) Delete(key, end []byte) {
 
 // stored returns the amount of a key that was live before the command, or nothing if the command has deleted it.
 func (c *Change) stored(it *mvcc.Item) (a Amount) {
-	if c.err == nil && !slices.ContainsFunc(c.deleted, func(r keyRange) bool { return r.contains(it.Key) }) {
+	if c.err == nil && !slices.ContainsFunc(c.deleted, func(r keyRange) bool { return r.contains(it.Key()) }) {
 		a, c.err = amountOf(c.tx, it)
 	}
 	return a
@@ -140,11 +140,11 @@ func amountOf(tx *mvcc.Tx, it *mvcc.Item) (Amount, error) {
 	if err != nil {
 		return Amount{}, err
 	}
-	a := Amount{Bytes: int64(len(it.Key)), Keys: 1}
+	a := Amount{Bytes: int64(len(it.Key())), Keys: 1}
 	for len(record) > 0 {
 		field, _, n := protowire.ConsumeField(record)
 		if n < 0 {
-			return Amount{}, fmt.Errorf("read the record of %q: %w", it.Key, protowire.ParseError(n))
+			return Amount{}, fmt.Errorf("read the record of %q: %w", it.Key(), protowire.ParseError(n))
 		}
 		if field == valueField {
 			value, _ := protowire.ConsumeBytes(record[protowire.SizeTag(valueField):])

@@ -99,11 +99,11 @@ func (t *Table) Count(tx *mvcc.Tx, now int64) (err error) {
 	var step Amount
 	q.next = ""
 	tx.Items(from, []byte{0}, func(it *mvcc.Item) bool {
-		if !strings.HasPrefix(it.Key, q.Prefix) {
+		if !strings.HasPrefix(it.Key(), q.Prefix) {
 			return false
 		}
 		if step.Keys >= stepKeys || step.Bytes >= stepBytes {
-			q.next = it.Key
+			q.next = it.Key()
 			return false
 		}
 		var one Amount
