@@ -26,14 +26,20 @@ func atEachTick(t *testing.T, options func(*Options), test func(*testing.T, *tes
 }
 
 // awaitRemoval returns why a removed member stops. The leader may have applied the removal before the member heard of it. Then the
-// member learns of it from the refusal of its greeting, as in package peer.
+// member would learn of it from the refusal of its greeting, in package peer: it is stopped here, and the refusal returned.
 func awaitRemoval(w, other *fixture) error {
 	select {
 	case <-w.stopped:
 		return w.group.Wait()
 	case <-time.After(2 * w.opts.Election):
 		w.cancel()
-		return errors.Join(w.group.Wait(), other.CheckGreeting(w.Greeting()))
+		if err := w.group.Wait(); err != nil {
+			return err
+		}
+		if members := w.machine.Members(); members.Removed(members.LocalID()) {
+			return errors.New("it has applied its removal and went on running")
+		}
+		return other.CheckGreeting(w.Greeting())
 	}
 }
 

@@ -17,7 +17,7 @@ const (
 	typeDelete   = 1
 )
 
-// eventOverhead is the memory that an event needs in addition to its frame, in bytes: the struct, its item, its
+// eventOverhead is the memory that an event needs in addition to its frame and key, in bytes: the struct, its item, its
 // slot in the ring and allocation overhead.
 const eventOverhead = 256
 
@@ -71,7 +71,7 @@ func (e *Event) sum() (s storage.Sum) {
 }
 
 // size returns the number of bytes that the event counts for in the ring.
-func (e *Event) size() int64 { return int64(len(e.frame)) + eventOverhead }
+func (e *Event) size() int64 { return int64(len(e.frame)+len(e.Key)) + eventOverhead }
 
 // rangeFrame returns the record as a field "kvs" of a RangeResponse, which is the end of the event's own
 // encoding.
