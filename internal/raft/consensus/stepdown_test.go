@@ -62,3 +62,39 @@ func TestBulkWritesAreNotBlamedOnDisk(t *testing.T) {
 		t.Error("the leader stays although its log is slower than a busy one")
 	}
 }
+
+// TestBusyLogMayLieBehind lets the leader's log write twice the rate of a busy one, while its backlog stays the same or grows.
+func TestBusyLogMayLieBehind(t *testing.T) {
+	const putBytes = 2 * busyLogBytesPerSecond / int(time.Second/heartbeat)
+	c := newCluster(t, 1, 2, 3)
+	c.run(3 * time.Second)
+	id := c.leader()
+	leader := c.members[id]
+	leader.holdAppends = true
+	// step lets puts arrive and a heartbeat pass, in which the log writes one of them.
+	step := func(puts int) {
+		for range puts {
+			c.propose(id, &pb.PutRequest{Key: []byte("k"), Value: make([]byte, putBytes)})
+			c.run(heartbeat / 20) // each gets an append of its own
+		}
+		for wrote := false; !wrote; leader.appends = leader.appends[1:] {
+			wrote = len(leader.appends[0].Entries) > 0
+			c.append(leader, leader.appends[0])
+		}
+		c.run(heartbeat)
+	}
+	step(3)
+	for range 2 * election / heartbeat {
+		step(1)
+	}
+	if m := leader.core.stepDown; c.now.Sub(m.behindSince) < election || m.behindSince.IsZero() || !m.lastTransfer.IsZero() {
+		t.Fatalf("the leader was not behind all the time, or transfers leadership: %+v", m)
+	}
+	const more = 8
+	for range maxUncommittedBytes/putBytes/more + 2 {
+		step(1 + more)
+	}
+	if lacks := leader.core.inflightBytes; lacks > maxUncommittedBytes || lacks < maxUncommittedBytes/2 {
+		t.Errorf("the leader's log lacks %d bytes", lacks)
+	}
+}
