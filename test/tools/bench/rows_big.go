@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -121,7 +122,8 @@ func chosenBigSteps(r *run) []bigStep {
 // podBytes returns the size of a running pod.
 func podBytes() float64 { return float64(len(loadTemplates("pod")[2].body)) }
 
-// measure runs a step. Its costs are those of the server that runs at its end, with its background work.
+// measure runs a step. Its costs are those of the server that runs at its end, with its background work. Writes are those of
+// the whole disk.
 func (b *bigStore) measure(ctx context.Context, step bigStep) (figures, error) {
 	b.bytes, b.more = float64(b.pods)*podBytes(), nil
 	if step.prepare != nil {
@@ -133,6 +135,7 @@ func (b *bigStore) measure(ctx context.Context, step bigStep) (figures, error) {
 	if err := os.WriteFile(fmt.Sprintf("/proc/%d/clear_refs", b.pid()), []byte(resetPeak), 0); err != nil {
 		return nil, err
 	}
+	diskBefore, errBefore := diskWritten(b.run.dir)
 	m, err := startMeter(b.server)
 	if err != nil {
 		return nil, err
@@ -142,7 +145,7 @@ func (b *bigStore) measure(ctx context.Context, step bigStep) (figures, error) {
 	}
 	took := time.Since(m.began).Seconds()
 	if m.servers[0] != b.server {
-		m.servers[0], m.serverCPU, m.written = b.server, 0, 0
+		m.servers[0], m.serverCPU = b.server, 0
 	}
 	if err := settle(b.server); err != nil {
 		return nil, err
@@ -157,7 +160,13 @@ func (b *bigStore) measure(ctx context.Context, step bigStep) (figures, error) {
 	}
 	f := figures{
 		bigTime.name: took, streamRate.name: b.bytes / 1e6 / took,
-		bigCPU.name: used.serverCPU.Seconds(), bigWritten.name: float64(used.written) / 1e6, peakResident.name: peak,
+		bigCPU.name: used.serverCPU.Seconds(), peakResident.name: peak,
+	}
+	diskAfter, errAfter := diskWritten(b.run.dir)
+	if err := cmp.Or(errBefore, errAfter); err != nil {
+		b.run.logf("big: disk writes are not measured: %v", err)
+	} else {
+		f[bigWritten.name] = float64(diskAfter-diskBefore) / 1e6
 	}
 	maps.Copy(f, b.more)
 	return f, b.checkPods(b.server)
@@ -277,8 +286,8 @@ func (b *bigStore) restore(ctx context.Context) error {
 		return err
 	}
 	b.more = figures{ // the command does the work, not the server
-		bigCPU.name:     time.Duration(used.Utime.Nano() + used.Stime.Nano()).Seconds(),
-		bigWritten.name: float64(used.Oublock) * sectorSize / 1e6, peakResident.name: float64(used.Maxrss) / 1024,
+		bigCPU.name:       time.Duration(used.Utime.Nano() + used.Stime.Nano()).Seconds(),
+		peakResident.name: float64(used.Maxrss) / 1024,
 	}
 	return b.restart(ctx, b.dir)
 }
