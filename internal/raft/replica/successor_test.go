@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/keelson-db/keelson/internal/replication"
@@ -14,11 +15,12 @@ import (
 func atEachTick(t *testing.T, options func(*Options), test func(*testing.T, *testCluster)) {
 	t.Helper()
 	const ticks = 10
-	for tick := range time.Duration(ticks) {
-		t.Run(fmt.Sprint(int(tick)), func(t *testing.T) {
+	for tick := range ticks {
+		t.Run(fmt.Sprint(tick), func(t *testing.T) {
 			withCluster(t, options, func(t *testing.T, c *testCluster) {
 				o := c.members[c.leader()].opts
-				time.Sleep(o.Election + tick*o.Election/ticks)
+				time.Sleep(o.Election + time.Duration(tick)*o.Election/ticks)
+				synctest.Wait() // for a tick that is due now
 				test(t, c)
 			})
 		})
