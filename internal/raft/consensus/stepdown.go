@@ -19,8 +19,9 @@ const (
 	slowLogDivisor = 4
 	// busyLogBytesPerSecond is the rate from which a log that lies behind is busy rather than slow. What it writes extends the bound
 	// of slowLogDivisor by its time at this rate, or bulk writes would pass leadership to a member that is just as busy.
-	// Proposals wait while it lacks maxUncommittedBytes.
 	busyLogBytesPerSecond = 4 << 20
+	// maxUnwrittenBytes is how far even a busy log may lie behind.
+	maxUnwrittenBytes = 64 << 20
 	// stallTimeouts is how many election timeouts a write to the log or applying a group of entries may
 	// take before health checks fail. A leader whose log is stalled steps down then.
 	stallTimeouts = 2
@@ -124,7 +125,7 @@ func (c *Core) diskIsSlow() bool {
 	behind := c.now.Sub(m.behindSince)
 	m.busy = min(m.busy, behind) // a disk that was fast may be slow now
 	writing := min(busyTime(c.inflightBytes), c.config.Election)
-	return behind > c.config.Election/slowLogDivisor+m.busy+writing
+	return behind > c.config.Election/slowLogDivisor+m.busy+writing || c.inflightBytes > maxUnwrittenBytes
 }
 
 func busyTime(bytes int64) time.Duration {
