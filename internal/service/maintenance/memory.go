@@ -18,6 +18,9 @@ const (
 	quietBytes = 800 << 10
 	// minReleasableBytes is the allocation after which memory is released again (bytes).
 	minReleasableBytes = 16 << 20
+	// liveBytesPerSecond is for how much memory in use, above the first such amount, a release waits for one more quiet second. A
+	// busy member is quiet too while it waits for its disk, and collecting a large heap would hold up the writes that follow.
+	liveBytesPerSecond = 128 << 20
 	// flushDelay is the time after which a quiet member also flushes its state.
 	flushDelay = 20 * time.Second
 )
@@ -67,7 +70,7 @@ func (r *MemoryReleaser) Run(ctx context.Context) error {
 		}
 		// A release collects all garbage. That takes longer if more memory is in use, and is then done less often.
 		due := !started || now.allocated-released > max(minReleasableBytes, now.live/2)
-		if flushes || quiet > 0 && due {
+		if flushes || quiet > releaseDelay(now.live) && due {
 			r.evict()
 			r.release()
 			started = true
@@ -76,6 +79,11 @@ func (r *MemoryReleaser) Run(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+// releaseDelay returns how long a member with this much memory in use (bytes) must have been quiet before a release.
+func releaseDelay(live uint64) time.Duration {
+	return time.Duration(max(live/liveBytesPerSecond, 1)-1) * time.Second
 }
 
 func readHeapUse() heapUse {

@@ -69,3 +69,29 @@ func TestLargeHeapIsReleasedRarely(t *testing.T) {
 		stop()
 	})
 }
+
+// TestStallOfLargeMemberIsNoEndOfLoad has a load that stands still for two seconds again and again.
+func TestStallOfLargeMemberIsNoEndOfLoad(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const live = 1 << 30
+		var allocated atomic.Uint64
+		var released atomic.Int32
+		r := NewMemoryReleaser(func() {}, func() error { return nil })
+		r.heap = func() heapUse { return heapUse{allocated: allocated.Load(), live: live} }
+		r.release = func() { released.Add(1) }
+		stop := startJob(t, r.Run)
+		time.Sleep(memoryCheckInterval / 2) // all steps end between two checks
+		for range 5 {
+			allocated.Add(live)
+			time.Sleep(2 * time.Second)
+		}
+		if got := released.Load(); got != 0 {
+			t.Errorf("released %d times during the load", got)
+		}
+		time.Sleep(flushDelay / 2)
+		if got := released.Load(); got != 1 {
+			t.Errorf("released %d times until after the load, want once", got)
+		}
+		stop()
+	})
+}
