@@ -58,6 +58,7 @@ type member struct {
 	readErr     error           // of the last read that was answered
 	needed      *NeededSnapshot // from the effects
 	stopped     error           // why it has stopped; nil while it runs
+	mostSent    int64           // the most bytes of entries that it has sent in one step
 }
 
 func newCluster(t testing.TB, ids ...uint64) *cluster {
@@ -231,7 +232,10 @@ func (c *cluster) apply(m *member, a *Apply) {
 
 // deliver passes messages to their recipients, unless the sender or the recipient is cut off.
 func (c *cluster) deliver(from *member, messages []*raftpb.Message) {
+	var sent int64
 	for _, message := range messages {
+		sent += dataBytes(message.GetEntries())
+		from.mostSent = max(from.mostSent, sent)
 		fmt.Fprintf(&c.trace, "%v %s\n", c.now.UnixMilli(), raft.DescribeMessage(message, func([]byte) string { return "" }))
 		if to := c.members[message.GetTo()]; to != nil && !to.cut && !from.cut {
 			to.inbox = append(to.inbox, message)

@@ -21,8 +21,11 @@ import (
 const (
 	maxMessageBytes     = 1 << 20  // bytes of entries in one message to another member
 	maxInflightMessages = 512      // unacknowledged messages to one member
-	maxInflightBytes    = 64 << 20 // bytes of entries in those messages
 	maxUncommittedBytes = 64 << 20 // bytes of entries that no quorum has acknowledged
+	// maxInflightBytes bounds the entries in the unacknowledged messages to one member. For a member that is behind, raft reads that
+	// much of the log in one step, while all clients wait. It must be well below what the member's outbox holds, or the overflow
+	// makes raft read everything again.
+	maxInflightBytes = 8 << 20
 )
 
 // Config configures a core. All fields without a default are required.
