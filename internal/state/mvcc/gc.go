@@ -20,7 +20,7 @@ type collector struct {
 	waiting    []*generation // older generations that may still have readers
 	compaction compaction    // the compaction that this pass executes; zero if unknown
 	tail       *hasher       // hashes the history after compaction.prev; nil if compaction is unknown
-	sizes      recordSizes   // sizes of the versions that this pass has read
+	ahead      lookAhead     // the versions that the next changes have replaced
 	deleted    []Pos         // positions removed by the current step; kept to reuse its memory
 	archive    *archive.Archive
 	newest     Rev   // revision of the last change that this pass reads
@@ -49,7 +49,8 @@ func (s *Store) GCPending() bool {
 // GC executes one step of physical compaction: it reads up to maxKeys changes of history and deletes the
 // versions that the compaction has made unreachable. It returns the number of deleted versions, and done if
 // nothing is left to do. It first waits until no open view can read them; ctx cancels only this wait. Only
-// one goroutine may call GC. An interrupted pass continues where it stopped, also after a restart.
+// one goroutine may call GC. An interrupted pass continues where it stopped, also after a restart. In a long
+// pass, some steps only look ahead and delete nothing.
 func (s *Store) GC(ctx context.Context, maxKeys int) (removed int, done bool, err error) {
 	c := &s.gc
 	if !c.active {
@@ -66,6 +67,13 @@ func (s *Store) GC(ctx context.Context, maxKeys int) (removed int, done bool, er
 		}
 	}
 	s.gen.Load().previous.Store(nil)
+	ready, err := c.ahead.prepare(s.engine, c.next)
+	if err != nil {
+		return 0, false, fmt.Errorf("find replaced versions: %w", err)
+	}
+	if !ready {
+		return 0, false, nil
+	}
 	b := s.engine.NewBatch()
 	defer b.Close()
 	removed, bytes, end, err := s.gcRows(b, maxKeys)
@@ -109,7 +117,7 @@ func (s *Store) beginPass() (err error) {
 	// Start with the finished revision again: its tombstones were still readable in the last pass.
 	c.next = Pos{Rev: max(Rev(c.finishedRev.Load()), 0)}
 	c.archived = c.next.Rev
-	c.sizes = newRecordSizes(c.target - c.next.Rev)
+	c.ahead = newLookAhead(c.next, c.target, p.root.size())
 	old := s.gen.Load()
 	s.gen.Store(newGeneration(old)) // only this goroutine replaces the generation
 	old.release()
@@ -123,7 +131,7 @@ func (s *Store) endPass() (err error) {
 	if c.tail != nil {
 		err = s.recordCompactionHash(c.compaction, c.tail.sum)
 	}
-	c.active, c.sizes = false, nil
+	c.active, c.ahead = false, lookAhead{}
 	c.finishedRev.Store(int64(c.target))
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -150,7 +158,7 @@ func (s *Store) gcRows(b *storage.Batch, maxKeys int) (removed int, bytes int64,
 	end = true
 	err = eachRowFrom(s.engine, c.next, c.target, func(row Row) error {
 		at, user := row.Pos, unsafeString(row.Key)
-		if seen == maxKeys {
+		if seen == maxKeys || !c.ahead.covers(at) {
 			c.next, end = at, false
 			return errStop
 		}
@@ -158,17 +166,11 @@ func (s *Store) gcRows(b *storage.Batch, maxKeys int) (removed int, bytes int64,
 		if c.tail != nil && at.Rev > c.compaction.prev {
 			c.tail.add(row)
 		}
-		if !row.Delete {
-			c.sizes.put(row)
-		}
 		var old recordSize
-		kept := false // whether the replaced version is still there and can be removed
-		prev := row.Prev
-		if prev.Rev > 0 && prev.Rev < c.target {
-			if old, kept, err = s.storedVersion(prev); err != nil {
-				return err
-			}
+		if c.ahead.removesReplaced(row) {
+			old = c.ahead.take(row)
 		}
+		prev, kept := row.Prev, old.stored // whether the replaced version is still there and can be removed
 		held, err := s.archiveChange(b, row, old, kept)
 		if err != nil {
 			return err

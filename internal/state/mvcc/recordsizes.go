@@ -19,7 +19,19 @@ type recordSize struct {
 	len    uint32
 	author uint32
 	large  bool
+	stored bool // false if the version is already removed; only its position is then set
 }
+
+// sizeOf returns the description of a row's version. The length of a tombstone is 0.
+func sizeOf(row Row) recordSize {
+	v := recordSize{rev: row.Pos.Rev, sub: row.Pos.Sub, time: row.Time, author: row.Author, large: row.large, stored: true}
+	if !row.Delete {
+		v.len = uint32(row.Value.Len)
+	}
+	return v
+}
+
+func (v recordSize) pos() Pos { return Pos{v.rev, v.sub} }
 
 // newRecordSizes returns a cache for a pass over the given number of revisions.
 func newRecordSizes(revs Rev) recordSizes {
@@ -39,7 +51,7 @@ func (r recordSizes) slot(p Pos) *recordSize {
 
 func (r recordSizes) put(row Row) {
 	if len(r) > 0 && row.Value.Len <= math.MaxUint32 {
-		*r.slot(row.Pos) = recordSize{row.Pos.Rev, row.Time, row.Pos.Sub, uint32(row.Value.Len), row.Author, row.large}
+		*r.slot(row.Pos) = sizeOf(row)
 	}
 }
 
