@@ -58,3 +58,28 @@ func BenchmarkFanOut(b *testing.B) {
 	cancel()
 	wg.Wait()
 }
+
+// BenchmarkCatchUpAmongLargeValues reads the history of one small key, which had every tenth of 20,000 changes. The others have 5 KB.
+func BenchmarkCatchUpAmongLargeValues(b *testing.B) {
+	const changes, share = 20_000, 10
+	w := newFixture(b, mvcc.Options{HistoryEvents: 1})
+	defer w.close(b)
+	w.store.SeparateLargeRecords()
+	for i := range changes {
+		if i%share == 0 {
+			w.put(b, "key=v")
+		} else {
+			w.put(b, fmt.Sprintf("pod%d=%05000d", i, i))
+		}
+	}
+	for b.Loop() {
+		_, s := watchFromStart(w)
+		got := 0
+		drain(b, s, changes, func(r *Response) { got += len(r.Events) })
+		s.Close()
+		if got != changes/share {
+			b.Fatalf("%d events", got)
+		}
+	}
+	b.ReportMetric(float64(b.Elapsed().Nanoseconds())/float64(b.N*changes), "ns/change")
+}

@@ -87,10 +87,7 @@ func (s *Stream) catchUp() error {
 		s.cancelCompacted(work, compact)
 		return nil
 	}
-	h.readers <- struct{}{}
-	events, upTo, err := h.store.EventsWithin(from-1, s.reader.maxEvents, readTargetBytes, s.reader.buf[:0])
-	<-h.readers
-	s.reader.buf = events
+	events, upTo, err := s.readHistory(work, from)
 	if errors.Is(err, mvcc.ErrCompacted) {
 		_, compact = h.revs()
 		s.cancelCompacted(work, compact)
@@ -101,7 +98,6 @@ func (s *Stream) catchUp() error {
 		return fmt.Errorf("read history for a watcher: %w", err)
 	}
 	invariant.Check(upTo >= from || upTo >= current, "reading history moves a watcher forward unless there is no more")
-	s.reader.adjustSize(events, s.matchEvents(work, events))
 	s.Memory.Resize(heldBytes(work, events))
 	clear(events)
 
@@ -173,15 +169,32 @@ func (s *Stream) returnBehind(work []*watcher) {
 	s.behind = append(s.behind, work...)
 }
 
-// matchEvents assigns each event to the watchers in work that want it, and returns the number of assignments.
-func (s *Stream) matchEvents(work []*watcher, events []*mvcc.Event) (found int) {
-	if len(events) == 0 {
-		return 0
-	}
-	r := newRangeIndex(rand.New(rand.NewPCG(uint64(len(work)), uint64(len(events)))))
+// readHistory reads the next events from a revision on, and assigns them to the watchers in work. It reads no records of keys that
+// none of them watches.
+func (s *Stream) readHistory(work []*watcher, from mvcc.Rev) (events []*mvcc.Event, upTo mvcc.Rev, err error) {
+	r := newRangeIndex(rand.New(rand.NewPCG(uint64(len(work)), uint64(from))))
 	for _, w := range work {
 		r.add(w)
 	}
+	limits := mvcc.EventLimits{Events: s.reader.maxEvents, Bytes: readTargetBytes, Wants: func(key string) bool {
+		s.reader.groups = r.match(key, s.reader.groups[:0])
+		return len(s.reader.groups) > 0
+	}}
+	s.hub.readers <- struct{}{}
+	events, upTo, err = s.hub.store.EventsWithin(from-1, limits, s.reader.buf[:0])
+	<-s.hub.readers
+	s.reader.buf = events
+	if err == nil {
+		s.reader.adjustSize(events, s.matchEvents(r, events))
+	}
+	for _, w := range work {
+		w.group = nil
+	}
+	return events, upTo, err
+}
+
+// matchEvents assigns each event to the watchers in an index that want it, and returns the number of assignments.
+func (s *Stream) matchEvents(r *rangeIndex, events []*mvcc.Event) (found int) {
 	for _, e := range events {
 		s.reader.groups = r.match(e.Key, s.reader.groups[:0])
 		for _, g := range s.reader.groups {
@@ -192,9 +205,6 @@ func (s *Stream) matchEvents(work []*watcher, events []*mvcc.Event) (found int) 
 				}
 			}
 		}
-	}
-	for _, w := range work {
-		w.group = nil
 	}
 	return found
 }

@@ -2,10 +2,12 @@ package watch
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 
 	"github.com/keelson-db/keelson/internal/state/mvcc"
+	"github.com/keelson-db/keelson/internal/storage"
 )
 
 // receiveEvents receives all pending responses. It returns the revisions of the events of one watcher and the
@@ -199,5 +201,32 @@ func TestLag(t *testing.T) {
 	checkRevs(t, revs, 2, 7)
 	if got := h.Lag(); got != 0 {
 		t.Errorf("after all events were received the lag is %d", got)
+	}
+}
+
+// The records of the other key are missing, so a watcher that read them would fail.
+func TestCatchingUpReadsOnlyWatchedRecords(t *testing.T) {
+	const others = 10_000
+	w := newFixture(t, mvcc.Options{HistoryEvents: 1})
+	defer w.close(t)
+	w.put(t, "key=first")
+	w.put(t, slices.Repeat([]string{"other=v"}, others)...)
+	w.put(t, "key=last")
+	w.put(t, "newest=v")
+	b := w.engine.NewBatch()
+	defer b.Close()
+	for rev := range int64(others) {
+		b.Delete(storage.AppendRecordKey(nil, "other", 3+rev, 0))
+	}
+	if err := w.engine.Commit(b); err != nil {
+		t.Fatal(err)
+	}
+	h, s := watchFromStart(w)
+	defer s.Close()
+	if revs, _ := receiveEvents(t, s, 0); !slices.Equal(revs, []mvcc.Rev{2, others + 3}) {
+		t.Errorf("the watcher got the revisions %v", revs)
+	}
+	if h.Stats().Slow != 0 {
+		t.Error("the watcher has everything and is not attached")
 	}
 }

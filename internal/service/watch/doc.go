@@ -12,7 +12,7 @@
 // goroutine that sends to that client then reads history itself, at the client's pace, and attaches the
 // watcher again when it has caught up with the Hub. (etcd calls these watchers unsynced, and the attached ones
 // synced.) A slow client therefore slows down only itself: it receives the same events in the same
-// order. The history that it reads counts against Stream.Memory.
+// order. The history that it reads counts against Stream.Memory, and has no stored records of keys that it does not watch.
 //
 // # Goroutines
 //

@@ -5,63 +5,95 @@ import (
 	"math"
 )
 
+// maxSkippedChanges bounds the changes that one read of events passes over (count).
+const maxSkippedChanges = 4096
+
 // EventsAfter appends to buf the events with after < revision <= upTo, in order. It returns whole revisions only
 // and about max events; upTo is the current revision if none were left out. Recent events come from the ring
 // and are shared. They are returned even if they were compacted meanwhile, so a caller that follows closely
 // misses nothing. Older events are read from the engine; the error is ErrCompacted if the first requested
 // revision is compacted.
 func (s *Store) EventsAfter(after Rev, max int, buf []*Event) (events []*Event, upTo Rev, err error) {
-	return s.EventsWithin(after, max, math.MaxInt, buf)
+	return s.EventsWithin(after, EventLimits{Events: max, Bytes: math.MaxInt}, buf)
 }
 
-// EventsWithin is EventsAfter that also stops after the revision with which the records reach maxBytes.
-func (s *Store) EventsWithin(after Rev, max, maxBytes int, buf []*Event) (events []*Event, upTo Rev, err error) {
+// EventLimits bounds a read of events. It ends after the revision that reaches a limit.
+type EventLimits struct {
+	Events int
+	Bytes  int // of their records
+	// Wants reports whether the caller needs the events of a key; nil wants all. The others are left out if they would have to be read
+	// from the engine. The key is valid only during the call.
+	Wants func(key string) bool
+}
+
+// eventRead collects the events of one read.
+type eventRead struct {
+	left    EventLimits
+	events  []*Event
+	skipped int
+	last    Rev  // of the last change that was added or skipped; 0 before the first
+	cut     bool // there are more changes
+}
+
+// endsBefore reports whether the read ends before a change of a revision, and otherwise moves on to that. It never splits a revision.
+func (r *eventRead) endsBefore(next Rev) bool {
+	full := r.left.Events <= 0 || r.left.Bytes <= 0 || r.skipped >= maxSkippedChanges
+	if r.cut = full && r.last != 0 && r.last != next; !r.cut {
+		r.last = next
+	}
+	return r.cut
+}
+
+func (r *eventRead) add(e *Event) {
+	r.events = append(r.events, e)
+	r.left.Events--
+	r.left.Bytes -= len(e.KV)
+}
+
+// EventsWithin is EventsAfter with more limits.
+func (s *Store) EventsWithin(after Rev, limits EventLimits, buf []*Event) (events []*Event, upTo Rev, err error) {
 	g := s.pinGeneration() // keeps the GC from removing rows while they are read
 	defer g.release()
-	p := s.pub.Load()
-	if after >= p.rev {
-		return buf, p.rev, nil
-	}
-	events = buf
-	upTo = p.rev
-	first := len(buf)
-	// full reports whether to stop before an event of revision next. It never splits a revision.
-	full := func(next Rev) bool {
-		n := len(events)
-		if n > first {
-			maxBytes -= len(events[n-1].KV)
-		}
-		if n-first < max && maxBytes > 0 || n == first || events[n-1].Pos.Rev == next {
-			return false
-		}
-		upTo = events[n-1].Pos.Rev
-		return true
-	}
-	if after >= p.hist.floor {
+	p, r := s.pub.Load(), eventRead{left: limits, events: buf}
+	switch {
+	case after >= p.rev:
+	case after >= p.hist.floor:
 		p.hist.eventsAfter(after, func(e *Event) bool {
-			if full(e.Pos.Rev) {
+			if r.endsBefore(e.Pos.Rev) {
 				return false
 			}
-			events = append(events, e)
+			r.add(e)
 			return true
 		})
-		return events, upTo, nil
-	}
-	if after+1 < p.compact {
+	case after+1 < p.compact:
 		return buf, after, ErrCompacted
+	default:
+		if err := s.loadEvents(&r, after, p.rev); err != nil {
+			return buf, after, fmt.Errorf("read history: %w", err)
+		}
 	}
-	err = eachRow(s.engine, after, p.rev, func(row Row) error {
-		if full(row.Pos.Rev) {
+	if r.cut {
+		return r.events, r.last, nil
+	}
+	return r.events, p.rev, nil
+}
+
+// loadEvents adds events with after < revision <= upTo from the engine to a read.
+func (s *Store) loadEvents(r *eventRead, after, upTo Rev) error {
+	return eachRow(s.engine, after, upTo, func(row Row) error {
+		if r.endsBefore(row.Pos.Rev) {
 			return errStop
 		}
+		if r.left.Wants != nil && !r.left.Wants(unsafeString(row.Key)) {
+			r.skipped++
+			return nil
+		}
 		e, err := s.loadEvent(row)
-		events = append(events, e)
+		if err == nil {
+			r.add(e)
+		}
 		return err
 	})
-	if err != nil {
-		return buf, after, fmt.Errorf("read history: %w", err)
-	}
-	return events, upTo, nil
 }
 
 // loadEvent creates an event from its stored rows.

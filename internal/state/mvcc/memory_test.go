@@ -56,8 +56,28 @@ func TestQueryIsWholeOrOutgrown(t *testing.T) {
 }
 
 func TestEventsWithinStopsAtBytes(t *testing.T) {
-	events, upTo, err := fillLarge(t).EventsWithin(FirstRev, 1000, 12_000, nil)
+	events, upTo, err := fillLarge(t).EventsWithin(FirstRev, EventLimits{Events: 1000, Bytes: 12_000}, nil)
 	if err != nil || len(events) != 3 || upTo != FirstRev+3 {
 		t.Errorf("%d events up to %d, %v; want 3", len(events), upTo, err)
+	}
+}
+
+func TestEventsWithinSkipsWholeRevisions(t *testing.T) {
+	const perRevision = maxSkippedChanges/2 + 1
+	d := newFixture(t, Options{HistoryEvents: 1})
+	for range 4 {
+		d.group(func(w *Writer) {
+			tx := w.NewTx()
+			for i := range perRevision {
+				tx.Put(fmt.Appendf(nil, "other%d", i), nil, 0)
+			}
+			tx.Put([]byte("wanted"), nil, 0)
+			tx.End()
+		})
+	}
+	limits := EventLimits{Events: 1000, Bytes: 1 << 20, Wants: func(key string) bool { return key == "wanted" }}
+	events, upTo, err := d.store.EventsWithin(FirstRev, limits, nil)
+	if err != nil || len(events) != 2 || upTo != FirstRev+2 || events[1].Pos != (Pos{upTo, perRevision}) {
+		t.Errorf("%d events up to %d, %v; want the last change of each of two revisions", len(events), upTo, err)
 	}
 }
