@@ -50,7 +50,7 @@ func (s *Store) GCPending() bool {
 // versions that the compaction has made unreachable. It returns the number of deleted versions, and done if
 // nothing is left to do. It first waits until no open view can read them; ctx cancels only this wait. Only
 // one goroutine may call GC. An interrupted pass continues where it stopped, also after a restart. In a long
-// pass, some steps only look ahead and delete nothing.
+// pass, some steps only look ahead and delete nothing. An error of the engine is final for this Store.
 func (s *Store) GC(ctx context.Context, maxKeys int) (removed int, done bool, err error) {
 	c := &s.gc
 	if !c.active {

@@ -13,10 +13,13 @@ const (
 	// keysPerWindowRow is the number of live keys for each change in a window of lookAhead. A block of the revision index has about
 	// a hundred rows, so scattered changes share a block that is read. A change in the window takes 36 bytes.
 	keysPerWindowRow = 8
-	// minWindowRows is the size of the window in a small store (changes).
+	// minWindowRows is the full size of the window in a small store (changes).
 	minWindowRows = 1 << 14
-	// lookAheadRows is how many rows a step of GC reads to prepare a window (count).
+	// lookAheadRows is how many rows a step of GC reads to prepare a window (count). It is also the size of a pass's first window,
+	// because a write that exceeds the quota waits only briefly for space.
 	lookAheadRows = 1024
+	// windowGrowth is the ratio of a window to the one before, until it has its full size.
+	windowGrowth = 4
 )
 
 // lookAhead finds out which versions the next changes of a GC pass have replaced. Their rows are scattered over the revision index,
@@ -24,9 +27,9 @@ const (
 //
 // What it has found stays true, because within a pass only the change that replaced a version removes it.
 type lookAhead struct {
-	target Rev // of the pass
-	window int // changes
-	recent recordSizes
+	target            Rev // of the pass
+	window, maxWindow int // changes
+	recent            recordSizes
 
 	scanned  int          // changes in the window so far
 	next     Pos          // the first change after them
@@ -39,7 +42,8 @@ type lookAhead struct {
 // newLookAhead returns the look-ahead of a pass from a position up to a revision, in a store with this many keys.
 func newLookAhead(from Pos, target Rev, keys int) lookAhead {
 	return lookAhead{
-		target: target, window: max(keys/keysPerWindowRow, minWindowRows), recent: newRecordSizes(target - from.Rev), next: from,
+		target: target, window: lookAheadRows, maxWindow: max(keys/keysPerWindowRow, minWindowRows),
+		recent: newRecordSizes(target - from.Rev), next: from,
 	}
 }
 
@@ -53,6 +57,7 @@ func (l *lookAhead) covers(at Pos) bool { return at.Less(l.next) }
 func (l *lookAhead) prepare(r storage.Reader, at Pos) (ready bool, err error) {
 	if l.full && !l.covers(at) {
 		l.scanned, l.full, l.versions, l.taken = 0, false, l.versions[:0], 0
+		l.window = min(windowGrowth*l.window, l.maxWindow)
 	}
 	if !l.full {
 		if err := l.scan(r); err != nil || !l.full {

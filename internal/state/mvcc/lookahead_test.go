@@ -66,3 +66,14 @@ func TestGCRemovesScatteredVersionsAcrossWindows(t *testing.T) {
 		})
 	}
 }
+
+func TestLongPassRemovesVersionsInItsFirstStep(t *testing.T) {
+	d := newFixture(t, Options{})
+	d.scatter(minWindowRows, 0)
+	d.compactEverything()
+	d.scatter(minWindowRows, 1)
+	d.compact(d.store.Stats().Rev)
+	if removed, done, err := d.store.GC(t.Context(), 100); removed == 0 || done || err != nil {
+		t.Errorf("the first step removed %d versions; done: %v, error: %v", removed, done, err)
+	}
+}
