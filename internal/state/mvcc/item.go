@@ -7,7 +7,7 @@ import (
 
 // Item is the metadata of a live key in the index. It is immutable except for the slot of its event, and a length that is learned later.
 //
-// The key follows the struct in the same allocation, so only clone may copy an Item. It must have no pointers: each cycle of Go's
+// The key follows the struct in the same allocation, so an Item is never copied. It must have no pointers: each cycle of Go's
 // collector marks all items, but need not read them.
 type Item struct {
 	Create, Mod Rev
@@ -36,14 +36,6 @@ func storedItem(r record, sub int32) *Item {
 	it := newItem(unsafeString(r.key), Pos{r.mod, sub})
 	it.Create, it.Version, it.Lease = r.create, r.version, r.lease
 	return it
-}
-
-// clone returns a copy of an item that has no event in memory.
-func (it *Item) clone() *Item {
-	c := newItem(it.Key(), it.Pos())
-	c.Create, c.Version, c.Lease = it.Create, it.Version, it.Lease
-	c.record.Store(it.record.Load())
-	return c
 }
 
 func (it *Item) keyBytes() []byte {

@@ -27,7 +27,6 @@ type node struct {
 	counts []int32  // inner: number of items under each kid
 	seps   []string // inner: seps[i] <= every key under kids[i+1], > every key before; replaced, never changed in place
 	heads  heads    // of items or seps; replaced together with seps
-	strays uint8    // leaf: puts since it was regrouped; see countStray
 
 	cached     atomic.Pointer[leafRecords] // leaf: its cached records, or nil; only for published nodes
 	cacheState atomic.Uint32               // leaf: whether ranges have read it; see leafUnread
@@ -164,7 +163,7 @@ func (t *tree) mutable(n *node) *node {
 	if n.leaf() {
 		items := make([]*Item, len(n.items), leafCapacity(len(n.items)))
 		copy(items, n.items)
-		c := &node{owner: t.group, items: items, heads: n.heads.share(), strays: n.strays}
+		c := &node{owner: t.group, items: items, heads: n.heads.share()}
 		c.cacheState.Store(n.cacheState.Load())
 		if t.leafCache != nil {
 			t.leafCache.invalidate(n)
@@ -202,7 +201,6 @@ func (t *tree) put(key string, fill func(old *Item) *Item) {
 // separator between the halves. last means that the node is on the right edge of the tree.
 func (t *tree) insert(n *node, key string, fill func(*Item) *Item, last bool) (added bool, right *node, sep string) {
 	if n.leaf() {
-		t.countStray(n)
 		i, found := n.find(key)
 		if found {
 			n.items[i] = fill(n.items[i])
