@@ -202,7 +202,7 @@ func (c *Core) Tick(now time.Time, w Work) {
 // etcd's.
 const lateHeartbeats = 2
 
-// reportLateHeartbeat logs and counts late heartbeats of this leader. The core never waits for a disk, so the cause is
+// reportLateHeartbeat logs and counts late heartbeats of this leader. The core never waits for a write, so the usual cause is
 // that the process got no processor time.
 func (c *Core) reportLateHeartbeat() {
 	between, expected := c.now.Sub(c.lastTick), lateHeartbeats*c.config.Heartbeat

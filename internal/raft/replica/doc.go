@@ -13,7 +13,7 @@
 //
 // The server starts three goroutines, once each. Each owns one thing:
 //
-//	Run        the core; it never waits for a disk or for the state machine        loop.go
+//	Run        the core; it never waits for a write or for the state machine       loop.go
 //	RunAppend  the tail of the raft log: one synced write per batch, the only      append.go
 //	           wait for a disk
 //	RunApply   the write side of the state machine; it answers the callers         apply.go

@@ -21,7 +21,7 @@ const (
 	// liveBytesPerSecond is for how much memory in use, above the first such amount, a release waits for one more quiet second. A
 	// busy member is quiet too while it waits for its disk, and collecting a large heap would hold up the writes that follow.
 	liveBytesPerSecond = 128 << 20
-	// flushDelay is the time after which a quiet member also flushes its state.
+	// flushDelay is the time after which a quiet member also flushes its state, and releases memory whatever its size.
 	flushDelay = 20 * time.Second
 )
 
