@@ -4,7 +4,8 @@ GO ?= go
 export CGO_ENABLED = 0
 # The same flags everywhere, so that no package is compiled twice: -trimpath makes builds reproducible, and a release needs it.
 # The compiler's profile, cmd/keelson/default.pgo, would compile every package again, so only `make build` uses it.
-export GOFLAGS ?= -trimpath -pgo=off
+# They are added to whatever the environment sets.
+export GOFLAGS := $(filter-out -trimpath -pgo=off,$(GOFLAGS)) -trimpath -pgo=off
 
 FUZZTIME ?= 5s
 # How long the tests of one package may take before they count as hung. On a busy machine they take five times as long as usual.
@@ -19,6 +20,9 @@ ROOMY = GOGC=400
 EVERYDAY = -vet=off -exec 'env -u GOGC' -timeout $(HUNG) -run '$(RUN)' ./...
 # Random histories that `make compat` plays to both servers.
 HISTORIES ?= 100
+# The targets that `make nightly` runs.
+PARTS = lint race mutants compat h2spec interop clients monitoring console backup backupsim helm kubernetes packages fuzz faults \
+	cluster imports
 
 .DEFAULT_GOAL := help
 .PHONY: help build run test check unit integration clients short race sim mutants compat cluster imports nightly bench pgo fuzz lint proto kubeschema dump clean monitoring console helm kubernetes packages release faults h2spec interop backup backupsim
@@ -127,8 +131,8 @@ packages: ## build a release twice and compare it; install, upgrade and remove i
 	@# 32-bit ARM: the transport's limits do not fit into an int. gRPC has another text for this one message.
 	GOARCH=386 $(TEST) -skip '/a_message_of_4_GiB' ./internal/api/grpchttp2
 
-nightly: ## everything that is too long for every day: lint, race, mutants, compat, h2spec, interop, clients, monitoring, console, backup, backupsim, helm, kubernetes, packages, fuzz, faults, cluster, imports
-	@$(MAKE) --keep-going lint race mutants compat h2spec interop clients monitoring console backup backupsim helm kubernetes packages fuzz faults cluster imports
+nightly: ## everything that is too long for every day; skips the parts that have passed on this commit (PARTS= picks)
+	@MAKE='$(MAKE)' .ci/nightly $(PARTS)
 
 bench: ## measure keelson beside a real etcd (ARGS=-quick for a first look)
 	cd test && $(GO) run ./tools/bench $(ARGS)
