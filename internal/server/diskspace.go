@@ -2,6 +2,7 @@ package server
 
 import (
 	"context"
+	"strings"
 	"sync"
 	"sync/atomic"
 
@@ -38,13 +39,18 @@ func (s *Server) makeRoom(ctx context.Context) error {
 	return s.jobs.reclaimer.Prepare(ctx)
 }
 
-// quorumHasSpace reports whether the cluster can commit writes without this member's disk. Servers above a datastore need no
-// other server for that.
+// refusesForDisk reports whether this member refuses writes because of its disk, for the cluster or only for itself.
+func (s *Server) refusesForDisk() bool {
+	return s.jobs.quota.DiskStopsWrites() || s.jobs.quota.OutOfSpace()
+}
+
+// quorumHasSpace reports whether the cluster can commit writes without this member's disk.
 func (s *Server) quorumHasSpace(ctx context.Context) bool {
-	if s.cluster == nil {
-		return true
-	}
 	members := s.data.machine.Members()
+	if s.cluster == nil {
+		// Any other server can take over, unless the database is a file that probably shares the full disk.
+		return len(members.List()) > 1 && !strings.HasPrefix(s.config.Datastore, "sqlite:")
+	}
 	var voters, withSpace atomic.Int32
 	var asking sync.WaitGroup
 	for _, m := range members.List() {

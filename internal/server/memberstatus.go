@@ -42,7 +42,7 @@ type MemberStatus struct {
 	DiskBytes int64 `json:"disk_bytes,omitempty"`
 	// StallSeconds is how long a write to the disk has been blocked.
 	StallSeconds float64 `json:"stall_seconds,omitempty"`
-	// DiskFull says that the member refuses writes because its disk is full.
+	// DiskFull says that the member's disk is full.
 	DiskFull bool `json:"disk_full,omitempty"`
 	// CatchingUp is set while the member fetches a snapshot, or is behind the leader after its start.
 	CatchingUp *catchup.Status `json:"catching_up,omitempty"`

@@ -21,6 +21,7 @@ import (
 	"github.com/keelson-db/keelson/internal/base/version"
 	"github.com/keelson-db/keelson/internal/config"
 	"github.com/keelson-db/keelson/internal/replication"
+	"github.com/keelson-db/keelson/internal/replication/stepaside"
 	"github.com/keelson-db/keelson/internal/service/authn"
 	"github.com/keelson-db/keelson/internal/service/lessor"
 	"github.com/keelson-db/keelson/internal/service/lock"
@@ -72,6 +73,7 @@ type Server struct {
 	hub      *watch.Hub
 	lessor   *lessor.Lessor
 	jobs     maintenanceJobs
+	aside    *stepaside.Monitor
 	tokens   *authn.Authenticator
 	loopback *loopback
 	tracing  *tracing
@@ -182,6 +184,9 @@ func (s *Server) buildEngine() {
 		ElectionTimeout: s.config.ElectionTimeout, RenewedByLog: s.config.Datastore != "", Metrics: s.metrics.Lease, Logger: s.log,
 	})
 	s.jobs = s.newMaintenanceJobs()
+	s.aside = stepaside.New(stepaside.Options{
+		Replica: s.replica, OutOfSpace: s.jobs.quota.OutOfSpace, Election: s.config.ElectionTimeout, Logger: s.log,
+	})
 }
 
 // openServices opens what the gRPC services need besides the data.
@@ -212,7 +217,8 @@ func (s *Server) buildServices() {
 		AuditHandler: s.audit.handler, AuditPolicy: c.AuditPolicy,
 		DatabaseBytes:    s.databaseBytes,
 		Defragment:       s.jobs.reclaimer.Defragment,
-		DiskFull:         s.jobs.quota.DiskFull,
+		DiskFull:         s.refusesForDisk,
+		StepAside:        s.aside,
 		Backups:          s.backupStatus,
 		KeyFailing:       c.EncryptionKeys.Failing,
 		ExtensiveMetrics: c.MetricsLevel == "extensive",
@@ -406,7 +412,7 @@ func (s *Server) engineGoroutines(ctx context.Context) []func() error {
 		all = append(all, bind(a.Run))
 	}
 	return append(all, []func() error{
-		bind(s.hub.Run), bind(s.lessor.Run), bind(s.services.Run), bind(s.pauses.Run),
+		bind(s.hub.Run), bind(s.lessor.Run), bind(s.services.Run), bind(s.pauses.Run), bind(s.aside.Run),
 		bind(s.budget.Run), bind(s.watchIndexSize), bind(s.offerBackups),
 		bind(s.env.space.Run), bind(s.jobs.reclaimer.Run), bind(s.jobs.reclaimer.RunLimit),
 		bind(s.jobs.revisionGC.Run), bind(s.jobs.quota.Run), bind(s.jobs.compactor.Run),

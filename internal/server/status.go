@@ -14,6 +14,7 @@ import (
 	"github.com/keelson-db/keelson/internal/base/metrics"
 	"github.com/keelson-db/keelson/internal/base/version"
 	"github.com/keelson-db/keelson/internal/config"
+	"github.com/keelson-db/keelson/internal/replication/stepaside"
 	"github.com/keelson-db/keelson/internal/state/membership"
 	"github.com/keelson-db/keelson/internal/state/mvcc"
 )
@@ -48,32 +49,26 @@ func (s *Server) countReplicas() (n float64) {
 	return n
 }
 
-// Alarms implements web.Node. A full disk counts as NOSPACE also if the cluster goes on without this member.
+// Alarms implements web.Node. A disk that stops writes counts as NOSPACE, because it may be too full to store the alarm.
 func (n webNode) Alarms() (names []string) {
 	for _, a := range n.s.data.machine.Alarms() {
 		names = append(names, a.Alarm.String())
 	}
-	if n.s.jobs.quota.DiskFull() {
+	if n.s.jobs.quota.DiskStopsWrites() {
 		names = append(names, pb.AlarmType_NOSPACE.String())
 	}
 	return names
 }
 
-// ReadCheck implements web.Node.
+// ReadCheck implements web.Node. Liveness probes use the serializable read, so that one fails only where a restart would
+// help. A slow or full disk and a lost quorum fail the other.
 func (n webNode) ReadCheck(ctx context.Context, serializable bool) error {
 	if !serializable {
-		if err := n.s.replica.LinearizableReadNotify(ctx); err != nil {
-			return err
-		}
-		if err := n.awaitLeader(ctx); err != nil {
+		if err := n.checkReady(ctx); err != nil {
 			return err
 		}
 	}
 	if err := n.s.data.engine.Err(); err != nil {
-		return err
-	}
-	// A member that waits for disk space serves reads, and a restart would not help it.
-	if err := n.s.replica.Stalled(); err != nil && !n.s.env.space.Blocked() {
 		return err
 	}
 	view := n.s.data.machine.KV().View()
@@ -84,6 +79,21 @@ func (n webNode) ReadCheck(ctx context.Context, serializable bool) error {
 	}
 	result.Release()
 	return ctx.Err()
+}
+
+// checkReady returns an error if clients should use another member.
+func (n webNode) checkReady(ctx context.Context) error {
+	if n.s.jobs.quota.OutOfSpace() {
+		return stepaside.ErrOutOfSpace
+	}
+	// A member that the cluster cannot do without keeps serving reads while it waits for disk space.
+	if err := n.s.replica.Stalled(); err != nil && !n.s.env.space.Blocked() {
+		return err
+	}
+	if err := n.s.replica.LinearizableReadNotify(ctx); err != nil {
+		return err
+	}
+	return n.awaitLeader(ctx)
 }
 
 // leaderWait is how long a health check waits for a leader. It covers the moment between a resignation and the next campaign.

@@ -11,6 +11,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/keelson-db/keelson/internal/replication/stepaside"
 	"github.com/keelson-db/keelson/internal/service/authn"
 	"github.com/keelson-db/keelson/internal/service/throttle"
 	"github.com/keelson-db/keelson/internal/state/quota"
@@ -66,6 +67,7 @@ func translations() []translation {
 		{rpctypes.ErrGRPCCompacted, http.StatusGone, "this revision has been compacted: read the current state, and watch from its revision on"},
 		{rpctypes.ErrGRPCFutureRev, http.StatusNotFound, "this revision does not exist yet"},
 		{rpctypes.ErrGRPCNoSpace, http.StatusInsufficientStorage, ""},
+		{stepaside.ErrOutOfSpace, http.StatusServiceUnavailable, ""},
 		{rpctypes.ErrGRPCRequestTooLarge, http.StatusRequestEntityTooLarge, ""},
 		{rpctypes.ErrGRPCRequestTooManyRequests, http.StatusTooManyRequests, ""},
 		{rpctypes.ErrGRPCUserEmpty, http.StatusUnauthorized, "this cluster has users: log in, for example with curl -u USER"},

@@ -17,6 +17,7 @@ import (
 	"github.com/keelson-db/keelson/internal/raft/catchup"
 	"github.com/keelson-db/keelson/internal/raft/replica"
 	"github.com/keelson-db/keelson/internal/replication"
+	"github.com/keelson-db/keelson/internal/replication/stepaside"
 	"github.com/keelson-db/keelson/internal/service/lock"
 	"github.com/keelson-db/keelson/internal/service/watch"
 	"github.com/keelson-db/keelson/internal/state"
@@ -126,6 +127,8 @@ type Deps struct {
 	Leader LeaderClient
 	// Quota refuses requests that need more space than the quota allows; nil means no quota.
 	Quota Quota
+	// StepAside sends clients to other members while this one is sick; nil means never.
+	StepAside *stepaside.Monitor
 
 	ClusterID, MemberID uint64
 	Version             string // the etcd version reported to clients, such as "3.7.3"

@@ -10,6 +10,7 @@ import (
 
 	"github.com/keelson-db/keelson/internal/raft/replica"
 	"github.com/keelson-db/keelson/internal/replication"
+	"github.com/keelson-db/keelson/internal/replication/stepaside"
 	"github.com/keelson-db/keelson/internal/service/authn"
 	"github.com/keelson-db/keelson/internal/service/throttle"
 	"github.com/keelson-db/keelson/internal/state"
@@ -47,6 +48,8 @@ func translations() []translation {
 		{errApplyTimeout, rpctypes.ErrGRPCTimeoutWaitAppliedIndex},
 		{errConnectionLost, rpctypes.ErrGRPCTimeoutDueToConnectionLost},
 		{replication.ErrCutOff, rpctypes.ErrGRPCNoLeader},
+		{stepaside.ErrOutOfSpace, status.Error(codes.Unavailable, stepaside.ErrOutOfSpace.Error())},
+		{stepaside.ErrBehind, status.Error(codes.Unavailable, stepaside.ErrBehind.Error())},
 		{replication.ErrNotLeader, rpctypes.ErrGRPCNotLeader},
 		{replica.ErrBadLeaderTransferee, rpctypes.ErrGRPCBadLeaderTransferee},
 		// etcd returns this error while it does not know yet what all members support.

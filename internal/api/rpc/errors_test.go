@@ -12,6 +12,7 @@ import (
 
 	"github.com/keelson-db/keelson/internal/raft/replica"
 	"github.com/keelson-db/keelson/internal/replication"
+	"github.com/keelson-db/keelson/internal/replication/stepaside"
 	"github.com/keelson-db/keelson/internal/service/authn"
 	"github.com/keelson-db/keelson/internal/state"
 	"github.com/keelson-db/keelson/internal/state/lease"
@@ -43,6 +44,8 @@ var grpcErrorCases = []struct {
 	{errApplyTimeout, codes.Unavailable, "etcdserver: request timed out, waiting for the applied index took too long"},
 	{errConnectionLost, codes.Unavailable, "etcdserver: request timed out, possibly due to connection lost"},
 	{replication.ErrCutOff, codes.Unavailable, "etcdserver: no leader"},
+	{stepaside.ErrOutOfSpace, codes.Unavailable, stepaside.ErrOutOfSpace.Error()},
+	{stepaside.ErrBehind, codes.Unavailable, stepaside.ErrBehind.Error()},
 	{replication.ErrNotLeader, codes.FailedPrecondition, "etcdserver: not leader"},
 	{replica.ErrBadLeaderTransferee, codes.FailedPrecondition, "etcdserver: bad leader transferee"},
 	{replication.ErrLevelTooLow, codes.FailedPrecondition, "etcdserver: not capable"},
@@ -124,6 +127,7 @@ var withoutClientError = map[error]bool{
 	errApplyTimeout: true, authn.ErrNoPassword: true, authn.ErrVerifyOnly: true, state.ErrBadHash: true, state.ErrBaseDiffers: true,
 	replication.ErrNotProposed: true, replication.ErrCanceled: true,
 	rbac.ErrPermissionNotGiven: true, errPermissionsChanged: true,
+	stepaside.ErrOutOfSpace: true, stepaside.ErrBehind: true,
 }
 
 // TestClientKnowsEveryTranslatedError checks that clientv3 converts every error of the translation table to one of

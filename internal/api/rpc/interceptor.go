@@ -17,6 +17,7 @@ import (
 	"github.com/keelson-db/keelson/internal/base/metrics"
 	"github.com/keelson-db/keelson/internal/base/pause"
 	"github.com/keelson-db/keelson/internal/pb/keelsonpb"
+	"github.com/keelson-db/keelson/internal/replication/stepaside"
 )
 
 // interceptor wraps every method: it counts calls, checks their metadata, translates errors, logs slow
@@ -32,10 +33,11 @@ type interceptor struct {
 	streams       *leaderStreams
 	usage         *usageRecorder
 	pauses        *pause.Monitor
+	stepAside     *stepaside.Monitor
 	learner       func() bool // reports whether this member is a learner
 }
 
-// validateUnary checks the call's metadata, whether a learner may answer the request, and its rates.
+// validateUnary checks the call's metadata, whether this member should answer the request, and its rates.
 func (i *interceptor) validateUnary(ctx context.Context, in any) error {
 	if i.learner() && !supportedForLearner(in) {
 		return rpctypes.ErrGRPCNotSupportedForLearner
@@ -47,6 +49,9 @@ func (i *interceptor) validateUnary(ctx context.Context, in any) error {
 	i.metrics.Server.ClientRequests.Unary(version).Inc()
 	if requiresLeader(ctx) && i.leader() == 0 {
 		return rpctypes.ErrGRPCNoLeader
+	}
+	if err := i.checkMember(ctx, in); err != nil {
+		return err
 	}
 	return i.usage.checkRates(ctx, in)
 }
@@ -80,6 +85,9 @@ func requiresLeader(ctx context.Context) bool {
 // stream returns a gRPC handler that calls f through the interceptor.
 func (i *interceptor) stream(full string, f func(grpc.ServerStream) error) grpc.StreamHandler {
 	m := i.metrics.GRPC.Method(full)
+	if followsLog(full) {
+		f = i.untilMemberStepsAside(f)
+	}
 	return i.audit.Stream(full, func(_ any, raw grpc.ServerStream) error {
 		start := time.Now()
 		m.Started()

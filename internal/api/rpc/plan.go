@@ -54,7 +54,7 @@ func starter[In, Out any](u *unary, method planner[In, Out], quick func(request 
 		c := &plannedCall[In, Out]{request: request{unary: u}, call: call, method: method}
 		if err := call.Receive(&c.message); err != nil {
 			call.Reply(nil, err)
-		} else if c.slow = !quick(&c.message); c.slow {
+		} else if c.slow = !quick(&c.message) || !u.stepAside.Well(); c.slow {
 			call.Handoff(prepareTask[In, Out]{c})
 		} else {
 			c.prepare()

@@ -56,7 +56,7 @@ func New(d Deps) *Services {
 		interceptor: &interceptor{
 			metrics: d.Metrics, log: d.Log, slowThreshold: d.WarningUnaryRequestDuration,
 			leader: leader, streams: newLeaderStreams(leader, d.ElectionTimeout), learner: d.learner,
-			usage: d.usage, pauses: d.Pauses, slowLines: newSlowLines(),
+			usage: d.usage, pauses: d.Pauses, slowLines: newSlowLines(), stepAside: d.StepAside,
 		},
 		health: health.NewServer(), users: d.Machine.Auth(), hub: d.Hub, starters: map[string]grpchttp2.Starter{},
 		access: d.access(), gate: d.gate,

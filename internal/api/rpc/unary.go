@@ -66,7 +66,7 @@ func (r *request) begin(ctx context.Context, u *unary, in any) error {
 	r.started = time.Now()
 	u.counts.Started()
 	u.counts.MsgReceived()
-	return u.validateUnary(ctx, in)
+	return u.validateUnary(&r.requestTrace, in)
 }
 
 // end records the outcome in the metrics and the logs. It returns what the client gets.
@@ -88,7 +88,7 @@ func (r *request) end(out any, err error) (any, error) {
 		r.counts.Handled(codes.Canceled) // the client does not receive the error, and alerts ignore this code
 	default:
 		r.usage.recordFailure(&r.requestTrace, err)
-		out, err = nil, toGRPCError(err)
+		out, err = nil, refusalFor(r.Context, r.in, err)
 		r.counts.Handled(status.Code(err))
 	}
 	r.audited.End(out, err)

@@ -14,7 +14,8 @@ type Disk struct {
 	WALWrite prometheus.Histogram
 	// WALWriteBytes is the number of bytes written to the raft log.
 	WALWriteBytes *Counter
-	// BackendCommit is the time of a commit to the storage engine.
+	// BackendCommit is the time of a commit to the log or to the storage engine. etcd's alerts expect it to include
+	// a sync, and here only the log has one.
 	BackendCommit prometheus.Histogram
 	// BackendSnapshot is the time to send a backup snapshot.
 	BackendSnapshot prometheus.Histogram
@@ -25,7 +26,7 @@ func newDisk(b *builder) *Disk {
 		WALFsync:        b.histogram("etcd_disk_wal_fsync_duration_seconds", "Time of one sync of the raft log.", exponential(0.001, 14)),
 		WALWrite:        b.histogram("etcd_disk_wal_write_duration_seconds", "Time of one write to the raft log, without the sync.", exponential(0.001, 14)),
 		WALWriteBytes:   b.hotGauge("etcd_disk_wal_write_bytes_total", "Bytes written to the raft log."),
-		BackendCommit:   b.histogram("etcd_disk_backend_commit_duration_seconds", "Time of one commit to the storage engine.", exponential(0.001, 14)),
+		BackendCommit:   b.histogram("etcd_disk_backend_commit_duration_seconds", "Time of one commit to the log, with its sync, or to the storage engine.", exponential(0.001, 14)),
 		BackendSnapshot: b.histogram("etcd_disk_backend_snapshot_duration_seconds", "Time to send one backup snapshot.", exponential(.01, 17)),
 	}
 	b.histogram("etcd_disk_backend_defrag_duration_seconds", "Time of one defragmentation.", exponential(.1, 13))

@@ -173,6 +173,7 @@ func (r *Replica) confirm(b storedBatch) {
 	now := time.Now()
 	// These metrics say how long it takes until a write is durable, wherever that is.
 	r.opts.Metrics.Disk.WALFsync.Observe(now.Sub(b.batched).Seconds())
+	r.opts.Metrics.Disk.BackendCommit.Observe(now.Sub(b.batched).Seconds())
 	r.opts.Metrics.Disk.WALWriteBytes.Add(uint64(len(b.Data)))
 	r.mu.Lock()
 	b.confirmed = now

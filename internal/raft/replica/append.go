@@ -56,6 +56,7 @@ func (r *Replica) append(a *consensus.Append) error {
 	timing.Write = max(0, whole-timing.Sync)
 	disk := r.opts.Metrics.Disk
 	disk.WALFsync.Observe(timing.Sync.Seconds())
+	disk.BackendCommit.Observe(whole.Seconds())
 	disk.WALWrite.Observe(timing.Write.Seconds())
 	disk.WALWriteBytes.Add(uint64(timing.Bytes))
 	if timing.Sync > warnSync {

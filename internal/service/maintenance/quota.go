@@ -69,6 +69,9 @@ type Quota struct {
 	// automatically; one that an operator raised must be cleared by an operator.
 	ownsAlarm atomic.Bool
 
+	// diskNeeded says that the disk was full at the last check, and that the cluster cannot do without it.
+	diskNeeded atomic.Bool
+
 	disk     diskAlarm
 	warnedAt time.Time // when a read replica last logged a refusal; Run owns it
 }
@@ -92,13 +95,13 @@ func (q *Quota) Size() int64 {
 	return m.KV().Bytes() + int64(m.Leases().Len())*q.leaseCost
 }
 
-// Admit returns state.ErrNoSpace if a request costs more than is left of the quota (bytes), or if the disk is full.
+// Admit returns state.ErrNoSpace if a request costs more than is left of the quota (bytes), or if DiskStopsWrites.
 // Requests that cost nothing, such as deletions, are always admitted.
 func (q *Quota) Admit(cost int64) error {
 	if cost <= 0 {
 		return nil
 	}
-	if q.DiskFull() {
+	if q.DiskStopsWrites() {
 		return state.ErrNoSpace
 	}
 	if q.opts.Bytes < 0 || q.fits(cost) || q.fitsAfterGC(cost) {
@@ -243,7 +246,7 @@ func (q *Quota) raise(ctx context.Context) {
 }
 
 func (q *Quota) clear(ctx context.Context) {
-	if !q.ownsAlarm.Load() && !q.disk.unsure || !q.opts.AutoClear || q.disk.needed {
+	if !q.ownsAlarm.Load() && !q.disk.unsure || !q.opts.AutoClear || q.diskNeeded.Load() {
 		return
 	}
 	if !q.alarmed() && !q.disk.unsure {

@@ -59,11 +59,12 @@ func TestFullDiskRaisesAlarmOnlyIfQuorumNeedsIt(t *testing.T) {
 		for _, step := range []struct {
 			free                   uint64
 			quorum, refused, alarm bool
+			aside                  bool
 		}{
 			{free: shortBytes},
-			{free: fullBytes, quorum: true, refused: true},
+			{free: fullBytes, quorum: true, aside: true},
 			{free: fullBytes, refused: true, alarm: true},
-			{free: fullBytes, quorum: true, refused: true},
+			{free: 100 << 20, quorum: true},
 			{free: fullBytes, refused: true, alarm: true},
 			{free: shortBytes},
 		} {
@@ -71,8 +72,8 @@ func TestFullDiskRaisesAlarmOnlyIfQuorumNeedsIt(t *testing.T) {
 			quorum.Store(step.quorum)
 			pass(clearInterval)
 			refused, alarm := errors.Is(q.Admit(1), state.ErrNoSpace), w.machine.Raised(pb.AlarmType_NOSPACE)
-			if refused != step.refused || alarm != step.alarm || q.Admit(0) != nil {
-				t.Errorf("%+v: refused %v, alarm %v", step, refused, alarm)
+			if refused != step.refused || alarm != step.alarm || q.OutOfSpace() != step.aside || q.Admit(0) != nil {
+				t.Errorf("%+v: refused %v, alarm %v, out of space %v", step, refused, alarm, q.OutOfSpace())
 			}
 		}
 	})

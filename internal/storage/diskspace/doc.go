@@ -1,8 +1,8 @@
 // Package diskspace keeps a member running on a disk that fills up. A Guard measures the free space, holds a reserve, and
 // wraps the file system, so that the raft log and the storage engine never see a write fail for lack of space.
 //
-// The free space determines the Level. At Short, everything optional gives way; at Full, the member refuses writes that
-// need space. The packages above act on the level: this package only reports it.
+// The free space determines the Level. At Short, everything optional gives way; at Full, a member that the cluster
+// cannot do without refuses writes that need space. The packages above act on the level: this package only reports it.
 //
 // A write that finds no space is treated by its kind:
 //

@@ -84,6 +84,20 @@ func (g *Guard) Level() (level Level) {
 // Blocked reports whether a write waits for space.
 func (g *Guard) Blocked() bool { return g != nil && g.waiting.Load() > 0 }
 
+// OutOfSpace reports whether a write waits for space, or a volume has less left than a reserve would hold. A member
+// that stops taking requests at this point still has its reserve for those that are under way. It is cheap.
+func (g *Guard) OutOfSpace() bool {
+	if g == nil {
+		return false
+	}
+	for _, v := range g.volumes {
+		if v.free.Load() < reserveBytes(v.total.Load()) {
+			return true
+		}
+	}
+	return g.Blocked()
+}
+
 // Changed returns a channel that is closed when Run finds another level.
 func (g *Guard) Changed() <-chan struct{} {
 	if g == nil {
@@ -164,8 +178,8 @@ func (g *Guard) logLevel(before, level Level) {
 	log, total := g.opts.Logger.With("dir", v.dir, "free", v.free.Load()), v.total.Load()
 	switch {
 	case level == Full:
-		log.Error("the disk is full: this member serves reads and refuses writes that need space; free space or enlarge the volume, "+
-			"and it continues by itself", "needed", leaveAbove(FullBelow(total))+reserveBytes(total))
+		log.Error("the disk is full: free space or enlarge the volume; this member serves as long as it can, then sends clients "+
+			"to other members or refuses writes, and it continues by itself", "needed", leaveAbove(FullBelow(total))+reserveBytes(total))
 	case before == Full:
 		log.Info("the disk has space again: this member accepts writes")
 	case level == Short:

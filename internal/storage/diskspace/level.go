@@ -9,7 +9,7 @@ const (
 	Ample Level = iota
 	// Short means that less than ShortBelow is free: everything optional gives way.
 	Short
-	// Full means that less than FullBelow is free, or that a write has found no space: writes of clients are refused.
+	// Full means that less than FullBelow is free, or that a write has found no space.
 	Full
 )
 
