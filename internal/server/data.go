@@ -110,6 +110,9 @@ func (d *data) open(ctx context.Context) (err error) {
 	if err := d.openLog(ctx); err != nil {
 		return err
 	}
+	if err := d.takeFoundingLevel(); err != nil {
+		return err
+	}
 	if err := d.openMachine(); err != nil {
 		return err
 	}

@@ -48,6 +48,8 @@ type Env struct {
 	space        *diskspace.Guard   // guards FS
 	restarted    bool               // an earlier run in the same process has ended
 	lastTransfer *completedTransfer // of that run, or nil
+
+	foundingLevel uint32 // the feature level that an earlier run has learned from another founder, or 0
 }
 
 // ListenFunc returns a function for Env.Listen that sets the socket options of the configuration.

@@ -99,7 +99,7 @@ func (ms *members) connect(s *Server) {
 	})
 	o := peer.Options{
 		Members: machine.Members(), Metrics: ms.metrics.Network, Log: ms.log,
-		Version: version.EtcdAPI(), Level: command.Level, MinLevel: machine.Level,
+		Version: version.EtcdAPI(), Level: command.Level, MinLevel: machine.Level, AskLevel: ms.askLevel,
 		MaxFrameBytes: max(peercodec.DefaultMaxBytes, 2*int(c.MaxRequestBytes)),
 		Dial:          peerDialer(c), ReadTimeout: c.RaftReadTimeout, WriteTimeout: c.RaftWriteTimeout,
 		Serve: ms.peers.serveConn, Pauses: ms.pauses,
@@ -194,6 +194,9 @@ func (ms *members) issueJoinToken() (JoinToken, error) {
 // may rejoin automatically, recover moves the data directory's content out of the way, and the next start joins as a new
 // member.
 func (ms *members) recover(err error) error {
+	if ms.noteFoundingLevel(err) {
+		return nil
+	}
 	switch {
 	case errors.Is(err, ErrSnapshotFetched):
 		ms.env.lastTransfer = ms.lastTransfer

@@ -200,6 +200,18 @@ func SetLocal(e *storage.Engine, local membership.ID) error {
 	return nil
 }
 
+// SetFirstLevel changes the feature level of a new cluster's state, which no process uses and to which no entry has
+// been applied.
+func SetFirstLevel(e *storage.Engine, level uint32) error {
+	b := e.NewBatch()
+	defer b.Close()
+	writeLevel(b, level)
+	if err := errors.Join(e.Commit(b), e.Flush()); err != nil {
+		return fmt.Errorf("change the feature level of the first state: %w", err)
+	}
+	return nil
+}
+
 func checkFormat(r storage.Reader) error {
 	var found byte
 	if err := storage.ReadMeta(r, storage.MetaFormat, func(row *storage.RowReader) { found = row.Byte() }); err != nil {

@@ -3,6 +3,7 @@ package peer
 import (
 	"errors"
 	"fmt"
+	"math"
 	"net/http"
 	"strconv"
 	"strings"
@@ -21,8 +22,9 @@ const (
 	headerVersion    = "X-Server-Version"
 	headerMinCluster = "X-Min-Cluster-Version"
 
-	headerProtocol    = "X-Keelson-Protocol" // lowest and highest supported version of the peer protocol, for example 1-1
-	headerLevel       = "X-Keelson-Level"    // feature level of the release
+	headerProtocol    = "X-Keelson-Protocol"    // lowest and highest supported version of the peer protocol, for example 1-1
+	headerLevel       = "X-Keelson-Level"       // feature level of the release
+	headerStateLevel  = "X-Keelson-State-Level" // feature level of the sender's state; earlier releases omit it
 	headerIncarnation = "X-Keelson-Incarnation"
 	// headerToIncarnation is the incarnation that the sender has recorded for the receiver. It is absent if there is none.
 	headerToIncarnation = "X-Keelson-To-Incarnation"
@@ -44,6 +46,7 @@ type greeting struct {
 	replica.Greeting
 	lowest, highest uint64 // supported versions of the peer protocol
 	level           uint64
+	stateLevel      uint32 // 0 if the release does not send it
 }
 
 // writeGreeting writes the greeting of this member.
@@ -52,6 +55,9 @@ func (m *Mesh) writeGreeting(h http.Header) {
 	g := m.raft.Greeting()
 	h.Set(headerProtocol, fmt.Sprintf("%d-%d", peercodec.LowestVersion, peercodec.HighestVersion))
 	h.Set(headerLevel, strconv.FormatUint(uint64(m.o.Level), 10))
+	if m.o.MinLevel != nil {
+		h.Set(headerStateLevel, strconv.FormatUint(uint64(m.o.MinLevel()), 10))
+	}
 	h.Set(headerIncarnation, hex(g.Incarnation))
 	h.Set(headerRun, hex(g.RunID))
 	h.Set(headerTerm, strconv.FormatUint(g.Term, 10))
@@ -102,6 +108,9 @@ func readGreeting(h http.Header) (g greeting, err error) {
 	}
 	g.From, g.Incarnation, g.RunID = number(headerFrom, 16), number(headerIncarnation, 16), number(headerRun, 16)
 	g.Term, g.LastIndex, g.level = number(headerTerm, 10), number(headerLast, 10), number(headerLevel, 10)
+	if h.Get(headerStateLevel) != "" {
+		g.stateLevel = uint32(min(number(headerStateLevel, 10), math.MaxUint32))
+	}
 	low, high, ok := strings.Cut(h.Get(headerProtocol), "-")
 	lowest, bad1 := strconv.ParseUint(low, 10, 16)
 	highest, bad2 := strconv.ParseUint(high, 10, 16)

@@ -68,6 +68,9 @@ type Options struct {
 	// refused.
 	Level    uint32
 	MinLevel func() uint32
+	// AskLevel returns the feature level of the state of a member whose greeting lacks it. If AskLevel is nil, the
+	// levels of founders are not compared.
+	AskLevel func(ctx context.Context, member uint64) (uint32, error)
 
 	// TLS returns the configuration for the next connection to an https URL. If it is nil, such URLs cannot
 	// be dialled.
@@ -263,6 +266,9 @@ func (m *Mesh) checkGreeting(g *greeting) error {
 	if !g.compatible() {
 		return fmt.Errorf("%w: it speaks versions %d to %d of the peer protocol, and this member %d to %d",
 			errIncompatible, g.lowest, g.highest, peercodec.LowestVersion, peercodec.HighestVersion)
+	}
+	if err := m.checkFounding(g); err != nil {
+		return err
 	}
 	if m.o.MinLevel != nil && g.level < uint64(m.o.MinLevel()) {
 		return fmt.Errorf("%w: its release has feature level %d, and the cluster %d; start it with a newer release",

@@ -6,6 +6,7 @@ import (
 	"net"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -31,6 +32,8 @@ type remote struct {
 	roundTrip prometheus.Observer
 	clockLog  logLimiter // limits the log lines about the member's clock
 	dialLog   logLimiter // limits the log lines about its connections
+
+	askedLevel atomic.Pointer[askedLevel] // see Mesh.stateLevel
 
 	mu           sync.Mutex
 	urls         []string

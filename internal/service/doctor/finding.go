@@ -104,7 +104,7 @@ func Diagnose(f *Facts) *Report {
 		{"memory", checkMemory},
 		{"continuous backup", checkBackups},
 		{"clocks", checkClocks},
-		{"versions", checkVersions},
+		{"versions", checkReleases},
 		{"certificates", checkCertificates},
 		{"encryption and authentication", checkAccess},
 		{"leases", checkLeases},

@@ -30,6 +30,8 @@ var largePackages = map[string]string{
 	"consensus": "one state machine around the raft node decides about order, reads, changes, leadership and lag: one file each",
 	"grpchttp2": "HTTP/2's streams, gRPC's messages and the way to handlers meet under one lock in each connection; splitting them would cost " +
 		"the goroutines and queues between them that this package exists to avoid",
+	"peer":    "greetings, lanes and requests share the connections to each member",
+	"doctor":  "one short file of rules for each subject, all of which read the same facts",
 	"backup":  "writing, judging and restoring a backup read the same names and must agree about what they mean",
 	"raftlog": "format, recovery and recycling argue about the same bytes",
 	"sqllog": "the log, the objects and the tables for queries in two databases: they share the connections, which are opened again and repeat " +
