@@ -19,6 +19,9 @@ type Disk struct {
 	hang  chan struct{} // not nil while syncs hang; closed to let them continue
 	full  bool          // operations that need space fail
 	syncs int           // number of syncs so far
+
+	readOnly bool    // operations that change anything fail
+	free     *uint64 // the free bytes that it reports; nil for those of the underlying directory
 }
 
 // NewDisk mounts a disk and unmounts it when the test ends. Without the permission to mount, the test is
@@ -65,6 +68,34 @@ func (d *Disk) Fill(full bool) {
 	d.full = full
 }
 
+// SetReadOnly makes the disk read-only or ends that, as the kernel does after an error. Open files are affected too.
+func (d *Disk) SetReadOnly(readOnly bool) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.readOnly = readOnly
+}
+
+// ReportFree makes the disk report that many free bytes until ReportTruth. Only Fill makes writes fail.
+func (d *Disk) ReportFree(bytes uint64) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.free = &bytes
+}
+
+// ReportTruth makes the disk report the free space of the underlying directory.
+func (d *Disk) ReportTruth() {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.free = nil
+}
+
+// reportedFree returns the argument of ReportFree, or nil.
+func (d *Disk) reportedFree() *uint64 {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.free
+}
+
 // Syncs returns the number of syncs so far.
 func (d *Disk) Syncs() int {
 	d.mu.Lock()
@@ -89,8 +120,21 @@ func (d *Disk) sync() {
 	}
 }
 
-// checkSpace returns ENOSPC if the disk is full.
+// checkWritable returns EROFS if the disk is read-only.
+func (d *Disk) checkWritable() unix.Errno {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.readOnly {
+		return unix.EROFS
+	}
+	return 0
+}
+
+// checkSpace returns ENOSPC if the disk is full, and EROFS if it is read-only.
 func (d *Disk) checkSpace() unix.Errno {
+	if errno := d.checkWritable(); errno != 0 {
+		return errno
+	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.full {

@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/hanwen/go-fuse/v2/fs"
 	"github.com/hanwen/go-fuse/v2/fuse"
@@ -37,9 +38,14 @@ func (d *Disk) mount(t testing.TB, beneath string) error {
 func serveDisk(dir string, top fs.InodeEmbedder) (*fuse.Server, error) {
 	syscall.ForkLock.RLock()
 	defer syscall.ForkLock.RUnlock()
-	server, err := fs.Mount(dir, top, &fs.Options{MountOptions: fuse.MountOptions{
+	// Nothing else changes the underlying directory, so the kernel may keep what it knows. Otherwise every write would drop
+	// the pages that etcd has mapped, and a healthy disk would be slow for it.
+	keep := time.Hour
+	server, err := fs.Mount(dir, top, &fs.Options{EntryTimeout: &keep, AttrTimeout: &keep, MountOptions: fuse.MountOptions{
 		// Mount as root: fusermount is not installed on every machine.
 		DirectMountStrict: true, FsName: "keelson-test", Name: "keelson-test", MaxWrite: 1 << 20,
+		ExplicitDataCacheControl: true, DisableXAttrs: true,
+		DisableSplice: true, // the library would log each read that is larger than a pipe
 	}})
 	if err != nil {
 		return nil, err
@@ -120,6 +126,32 @@ func (n *diskNode) Allocate(ctx context.Context, f fs.FileHandle, off, size uint
 		return errno
 	}
 	return f.(fs.FileAllocater).Allocate(ctx, off, size, mode)
+}
+
+// Unlink fails on a read-only disk.
+func (n *diskNode) Unlink(ctx context.Context, name string) syscall.Errno {
+	if errno := n.disk.checkWritable(); errno != 0 {
+		return errno
+	}
+	return n.LoopbackNode.Unlink(ctx, name)
+}
+
+// Rename fails on a read-only disk.
+func (n *diskNode) Rename(ctx context.Context, name string, to fs.InodeEmbedder, as string, flags uint32) syscall.Errno {
+	if errno := n.disk.checkWritable(); errno != 0 {
+		return errno
+	}
+	return n.LoopbackNode.Rename(ctx, name, to, as, flags)
+}
+
+// Statfs reports the free space.
+func (n *diskNode) Statfs(ctx context.Context, out *fuse.StatfsOut) syscall.Errno {
+	errno := n.LoopbackNode.Statfs(ctx, out)
+	if free := n.disk.reportedFree(); errno == 0 && free != nil {
+		out.Bavail = *free / uint64(out.Bsize)
+		out.Bfree = out.Bavail
+	}
+	return errno
 }
 
 // diskFile is an open file without the methods for passthrough.

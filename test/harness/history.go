@@ -36,6 +36,8 @@ type Response struct {
 	Unknown bool
 	// Unsent means that the call had no effect, because there was no connection.
 	Unsent bool
+	// Err is the error of a call whose result is unknown.
+	Err error
 	// Revision is the revision of the change, or of the store if the call changed nothing.
 	Revision int64
 	// Succeeded means that a swap has written or a delete has removed something.

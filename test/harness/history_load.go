@@ -51,6 +51,8 @@ type Load struct {
 	clusterClients []*clientv3.Client // clients of the whole cluster
 	seed           uint64
 	compacted      bool // the history is compacted during the load
+
+	askEvery time.Duration // the time between two progress requests of a watcher
 }
 
 // Load starts clients and watchers on every member, and some for the whole cluster.
@@ -68,9 +70,22 @@ func (c *Cluster) LoadCompacted(t testing.TB) *Load {
 
 func (c *Cluster) load(t testing.TB, cut bool) *Load {
 	t.Helper()
+	l := c.newLoad(t, cut, progressInterval)
+	l.watch(l.clusterClient(t), loadPrefix, nil)
+	l.AddClients(t, clientsPerCluster, loadPace)
+	for _, m := range c.activeMembers() {
+		l.AddMember(t, m)
+	}
+	t.Cleanup(func() { l.endClients(); l.endWatchers() })
+	return l
+}
+
+// newLoad returns a load with one watcher of the whole cluster, and no clients.
+func (c *Cluster) newLoad(t testing.TB, cut bool, askEvery time.Duration) *Load {
+	t.Helper()
 	l := &Load{
 		History: NewHistory(), cluster: c, stop: make(chan struct{}), stopWatchers: make(chan struct{}),
-		memberStops: map[*Member]chan struct{}{}, seed: testseed.New(t), compacted: cut,
+		memberStops: map[*Member]chan struct{}{}, seed: testseed.New(t), compacted: cut, askEvery: askEvery,
 	}
 	client := c.Client(t)
 	resp, err := client.Get(Ctx(t), loadPrefix, clientv3.WithCountOnly())
@@ -80,12 +95,6 @@ func (c *Cluster) load(t testing.TB, cut bool) *Load {
 	l.first = resp.Header.Revision + 1
 	l.clusterClients = append(l.clusterClients, client)
 	l.watch(client, "", nil)
-	l.watch(l.clusterClient(t), loadPrefix, nil)
-	l.AddClients(t, clientsPerCluster, loadPace)
-	for _, m := range c.activeMembers() {
-		l.AddMember(t, m)
-	}
-	t.Cleanup(func() { l.endClients(); l.endWatchers() })
 	return l
 }
 
@@ -121,7 +130,7 @@ func (l *Load) clusterClient(t testing.TB) *clientv3.Client {
 // watch starts a watcher; m is nil for the whole cluster.
 func (l *Load) watch(client *clientv3.Client, prefix string, m *Member) {
 	w := NewWatcher(client, prefix, l.first)
-	w.member, w.compacted = m, l.compacted
+	w.member, w.compacted, w.askEvery = m, l.compacted, l.askEvery
 	l.watchers = append(l.watchers, w)
 	l.watcherGroup.Go(func() { w.run(l.stopWatchers) })
 }
@@ -198,7 +207,7 @@ type loadClient struct {
 
 // failedResponse returns the result of a call that ended with an error.
 func failedResponse(err error) Response {
-	return Response{Unknown: true, Unsent: strings.Contains(err.Error(), "Error while dialing")}
+	return Response{Unknown: true, Unsent: strings.Contains(err.Error(), "Error while dialing"), Err: err}
 }
 
 func (c *loadClient) run(stop <-chan struct{}) {

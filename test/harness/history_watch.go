@@ -13,7 +13,7 @@ import (
 )
 
 const (
-	// progressInterval is the time between two progress requests of a watcher.
+	// progressInterval is the usual time between two progress requests of a watcher.
 	progressInterval = 150 * time.Millisecond
 	// watchRetryPause is the pause before a watcher opens a new watch after one has ended.
 	watchRetryPause = 50 * time.Millisecond
@@ -28,6 +28,8 @@ type Watcher struct {
 	member    *Member // the only member that it watches; nil for the whole cluster
 	compacted bool    // revisions that it has missed may be compacted
 
+	askEvery time.Duration // the time between two progress requests
+
 	mu       sync.Mutex
 	events   []Event
 	next     int64 // the first revision that it has not received
@@ -38,7 +40,7 @@ type Watcher struct {
 
 // NewWatcher prepares a watcher; an empty prefix means all keys.
 func NewWatcher(client *clientv3.Client, prefix string, from int64) *Watcher {
-	return &Watcher{client: client, prefix: prefix, from: from, next: from, complete: from - 1}
+	return &Watcher{client: client, prefix: prefix, from: from, next: from, complete: from - 1, askEvery: progressInterval}
 }
 
 func (w *Watcher) run(stop <-chan struct{}) {
@@ -71,7 +73,7 @@ func (w *Watcher) watch(ctx context.Context) {
 	w.mu.Unlock()
 	opts := []clientv3.OpOption{clientv3.WithRev(next), clientv3.WithPrefix(), clientv3.WithProgressNotify()}
 	channel := w.client.Watch(ctx, w.prefix, opts...)
-	tick := time.NewTicker(progressInterval)
+	tick := time.NewTicker(w.askEvery)
 	defer tick.Stop()
 	for {
 		select {

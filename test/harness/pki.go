@@ -42,7 +42,8 @@ func NewNamedPKI(t testing.TB, names ...string) *PKI {
 func newPKI(t testing.TB, names []string, ips []net.IP) *PKI {
 	t.Helper()
 	p := &PKI{CA: filepath.Join(t.TempDir(), "ca.crt")}
-	from, until := time.Now().Add(-time.Hour), time.Now().Add(365*24*time.Hour)
+	// A member whose clock is wrong by a year still accepts the certificates.
+	from, until := time.Now().AddDate(-2, 0, 0), time.Now().AddDate(2, 0, 0)
 	p.authority = &x509.Certificate{
 		SerialNumber: big.NewInt(1), Subject: pkix.Name{CommonName: "test authority"}, NotBefore: from, NotAfter: until,
 		IsCA: true, BasicConstraintsValid: true, KeyUsage: x509.KeyUsageCertSign | x509.KeyUsageCRLSign,

@@ -1,6 +1,7 @@
 package harness
 
 import (
+	"bytes"
 	"math/rand/v2"
 	"net"
 	"sync"
@@ -103,8 +104,8 @@ func (l *link) pump(dst, src net.Conn, d direction) {
 // read reads from the sender as fast as the direction allows.
 func (l *link) read(src net.Conn, d direction, under chan<- chunk) {
 	var free time.Time // when the next chunk can be sent at the limited rate
+	buf := make([]byte, chunkSize)
 	for {
-		buf := make([]byte, chunkSize)
 		n, err := src.Read(buf)
 		if n > 0 {
 			f, _ := l.proxy.fault(d)
@@ -124,7 +125,7 @@ func (l *link) read(src net.Conn, d direction, under chan<- chunk) {
 				due = due.Add(free.Sub(now))
 			}
 			select {
-			case under <- chunk{buf[:n], due}:
+			case under <- chunk{bytes.Clone(buf[:n]), due}:
 			case <-l.done:
 				return
 			}
