@@ -25,7 +25,7 @@ PARTS = lint race mutants compat h2spec interop clients monitoring console backu
 	cluster imports
 
 .DEFAULT_GOAL := help
-.PHONY: help build run test check unit integration clients short race sim mutants compat cluster imports nightly bench pgo fuzz lint proto kubeschema dump clean monitoring console helm kubernetes packages release faults h2spec interop backup backupsim
+.PHONY: help build run test check unit integration clients short race sim mutants compat cluster sick imports nightly bench pgo fuzz lint proto kubeschema dump clean monitoring console helm kubernetes packages release faults h2spec interop backup backupsim
 
 ##@ Every day
 help: ## print this menu
@@ -88,6 +88,12 @@ mutants: ## plant one bug at a time and check that a test detects it (RUN=patter
 
 cluster: ## break clusters for long: kills, partitions, bad disks, lost members (RUN=pattern picks)
 	cd test && $(GO) test -count=1 -timeout 120m -run '$(RUN)' ./e2e/cluster -args -long
+
+sick: ## make one member sick in every way, and write docs/reference/failures.md (RUN=full-disk/leader picks; SERVERS=keelson keeps etcd's results)
+	@cd test && failed=0; for server in $(or $(SERVERS),etcd keelson); do \
+		echo "== $$server"; \
+		KEELSON_TEST_SERVER=$$server $(TEST) -count=1 -timeout 120m -run 'Cell/$(RUN)' ./e2e/sick -args -long || failed=1; \
+	done; $(TEST) -count=1 ./e2e/sick -args -page && exit $$failed
 
 imports: ## the integration tests in their long form: data of every release of etcd and of kine, random kills and swaps by the dozen (RUN=pattern picks)
 	cd test && $(GO) test -count=1 -timeout 120m -run '$(RUN)' ./e2e/integration -args -long

@@ -12,8 +12,8 @@ import (
 )
 
 const (
-	// pacedKeys is the number of keys of a paced load. It goes on writing while calls fail, and only a few writes with an
-	// unknown result may meet at one key, or the search for their order would not end.
+	// pacedKeys is the number of keys of a paced load. It goes on writing while calls fail, and only a few writes with
+	// an unknown result may meet at one key, or the search for their order would not end.
 	pacedKeys = 100
 	// pacedProgress is the time between two progress requests of a watcher, which would otherwise outnumber the calls.
 	pacedProgress = time.Second
@@ -48,8 +48,8 @@ type PacedLoad struct {
 	last     map[string]string // the last value seen of each key, so that many swaps succeed
 }
 
-// PacedLoad starts a watcher on every member, and a call by one of the clients in every interval. The clients need access
-// to the prefix "load/".
+// PacedLoad starts a watcher on every member, and a call by one of the clients in every interval. The clients need
+// access to the prefix "load/".
 func (c *Cluster) PacedLoad(t testing.TB, interval time.Duration, clients ...*clientv3.Client) *PacedLoad {
 	t.Helper()
 	p := &PacedLoad{Load: c.newLoad(t, false, pacedProgress), ended: make(chan struct{}, 1), last: map[string]string{}}
