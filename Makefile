@@ -36,8 +36,9 @@ help: ## print this menu
 build: ## build ./keelson, one static binary
 	$(GO) build -pgo=auto -o keelson ./cmd/keelson
 
-run: ## start a node on etcd's default addresses, data in ./default.keelson
-	$(GO) run ./cmd/keelson
+run: ## build ./keelson quickly and start a node on etcd's default addresses, data in ./default.keelson
+	$(GO) build -o keelson ./cmd/keelson
+	./keelson
 
 test: check ## everything to run before a commit: check, unit, integration
 	$(ROOMY) $(REPORT) . test -- $(EVERYDAY)

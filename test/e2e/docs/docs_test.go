@@ -21,14 +21,15 @@ const pageTimeout = 5 * time.Minute
 
 // notRun lists commands that the test leaves out, by their first words, with the reason.
 var notRun = map[string]string{
-	"go install": "the sandbox has no Go; the test harness has built the same binary",
+	"make test": "it is what runs this test",
 }
 
-// prompts has the commands that wait for an answer at the terminal, with the flags that answer instead.
+// prompts has the commands that cannot run as they are, mostly because they wait for an answer at the terminal.
 var prompts = strings.NewReplacer(
 	"etcdctl user add root", "etcdctl user add root --new-user-password PASSWORD",
 	"keelson import --from", "keelson import --finish-when-idle 100ms --from",
 	"keelson recover", "keelson recover --yes",
+	"make run", "./keelson", // the sandbox has no Go; the test harness has built the same binary
 )
 
 //go:embed sandbox.sh
