@@ -60,7 +60,8 @@ func (s *Server) quorumHasSpace(ctx context.Context) bool {
 		voters.Add(1)
 		if m.ID != members.LocalID() {
 			asking.Go(func() {
-				if status := s.statusOf(ctx, m); status.Error == "" && !status.DiskFull {
+				// A member that does not answer may only be slow, and one late answer must not stop the cluster's writes.
+				if !s.statusOf(ctx, m).DiskFull {
 					withSpace.Add(1)
 				}
 			})

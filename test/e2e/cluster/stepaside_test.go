@@ -102,6 +102,35 @@ func TestFullMemberStepsAside(t *testing.T) {
 	c.CheckSameData(t, c.Members...)
 }
 
+// TestSilentMemberDoesNotCountAsFull fills a member that cannot reach one of the other two. It must not conclude that
+// the cluster needs its disk.
+func TestSilentMemberDoesNotCountAsFull(t *testing.T) {
+	t.Parallel()
+	if !onKeelson() {
+		t.Skip("etcd exits on a full disk")
+	}
+	disks := []*harness.Disk{harness.NewDisk(t), harness.NewDisk(t), harness.NewDisk(t)}
+	c := harness.StartCluster(t, harness.ClusterConfig{
+		Proxied: true, Args: harness.FastElectionFlags(),
+		Configure: func(place int, opt *harness.Options) { opt.Dir = disks[place].Path("member") },
+	})
+	followers := c.Followers(t)
+	full, silent := followers[0], followers[1]
+	c.Proxy.BreakBoth(full.Index, silent.Index, harness.Fault{Cut: true})
+	disks[full.Index].Fill(true)
+	defer disks[full.Index].Fill(false)
+	others := c.Client(t, othersThan(c, full)...)
+	awaitNotReady(t, full, others)
+	// The member logs this when a read has timed out, which takes longer than to ask the others about their disks.
+	harness.Eventually(t, harness.SettleTimeout, "the full member has been behind for a while", func() error {
+		if !full.Log.Contains("this member is behind the cluster") {
+			return errors.New("it has not")
+		}
+		return nil
+	})
+	wantCallsSucceed(t, others, "key")
+}
+
 // wantStepsAside makes a follower sick, and checks that a client which knows all endpoints keeps working.
 func wantStepsAside(t *testing.T, c *harness.Cluster, sick *harness.Member, sicken func()) {
 	t.Helper()
