@@ -10,7 +10,8 @@ import (
 
 // readAuditPolicy parses AuditPolicy and checks the output of the audit log.
 func (c *Config) readAuditPolicy(in *input) (err error) {
-	if c.AuditPolicy, err = audit.ParsePolicy(in.raw.auditPolicy); err != nil {
+	c.AuditPolicy, err = audit.ParsePolicy(in.raw.auditPolicy)
+	if err != nil {
 		return fmt.Errorf("--audit-log-policy: %w", err)
 	}
 	if c.AuditLog == "" && in.byName["audit-log-policy"].changed() {

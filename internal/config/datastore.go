@@ -16,7 +16,8 @@ var errTablesNeedDatastore = errors.New("--datastore-tables needs a SQL database
 func clusterOnlyFlags() []string {
 	return strings.Fields("initial-cluster initial-cluster-state initial-cluster-token initial-advertise-peer-urls listen-peer-urls " +
 		"discovery-srv discovery-srv-name discovery-endpoints discovery-token join join-token auto-rejoin wal-dir force-new-cluster " +
-		"autopilot-promote autopilot-remove-dead-after leader-priority leader-lease-reads read-replica read-replica-remove-after")
+		"autopilot-promote autopilot-remove-dead-after leader-priority leader-lease-reads read-replica " +
+		"read-replica-remove-after")
 }
 
 // validateDatastore checks --datastore and the flags that contradict it.

@@ -18,7 +18,7 @@ import (
 	"github.com/keelson-db/keelson/internal/base/textfile"
 )
 
-// fileEntry is a key of a config file with its value, which is not an alias.
+// fileEntry is a key of a config file with its value. YAML aliases in the place of the value are already followed.
 type fileEntry struct {
 	key   string
 	line  int
@@ -29,12 +29,16 @@ type fileEntry struct {
 func readDocuments(data []byte) ([][]fileEntry, error) {
 	data = textfile.Decode(data)
 	var documents [][]fileEntry
-	// etcd's decoder refuses what nodes do not check, such as an alias that contains itself.
-	checked, nodes := yaml11.NewDecoder(bytes.NewReader(data)), yaml.NewDecoder(bytes.NewReader(data))
+	// Each document is decoded twice. etcd's decoder rejects input that decoding into nodes does not check, such as an
+	// alias that contains itself. The nodes keep the line numbers and the original spelling of the values.
+	checked := yaml11.NewDecoder(bytes.NewReader(data))
+	nodes := yaml.NewDecoder(bytes.NewReader(data))
 	for {
-		if err := checked.Decode(new(any)); errors.Is(err, io.EOF) {
+		err := checked.Decode(new(any))
+		if errors.Is(err, io.EOF) {
 			return documents, nil
-		} else if err != nil {
+		}
+		if err != nil {
 			return nil, err
 		}
 		var document yaml.Node
@@ -123,7 +127,8 @@ func listText(k kind, sequence *yaml.Node) (string, error) {
 	return strings.Join(parts, ","), nil
 }
 
-// resolve returns the number or the boolean that YAML 1.1 sees in a scalar, as JSON writes it. ok is false for text.
+// resolve returns the number or boolean that a scalar stands for in YAML 1.1, spelled as in JSON. ok is false if the
+// scalar is a string.
 func resolve(value *yaml.Node) (resolved string, ok bool) {
 	if value.Kind != yaml.ScalarNode || value.Style != 0 && value.Tag == "!!str" {
 		return "", false
@@ -136,15 +141,17 @@ func resolve(value *yaml.Node) (resolved string, ok bool) {
 	return resolved, resolved == "true" || resolved == "false" || json.Unmarshal(encoded, new(float64)) == nil
 }
 
-// misreadings returns the other texts that etcd and earlier releases make of a scalar: 7 of 007, false of no.
+// misreadings returns the strings that etcd and earlier releases read in place of a scalar's text. They parse it as
+// YAML 1.1 first, so 007 becomes "7" and no becomes "false".
 func misreadings(value *yaml.Node) []string {
 	resolved, ok := resolve(value)
 	if !ok {
 		return nil
 	}
 	texts := []string{resolved}
-	var byEtcd string // it rounds to 32 bits
-	if etcdyaml.Unmarshal([]byte(value.Value), &byEtcd) == nil && byEtcd != resolved {
+	var byEtcd string // can differ from resolved, because etcd rounds floats to 32 bits
+	err := etcdyaml.Unmarshal([]byte(value.Value), &byEtcd)
+	if err == nil && byEtcd != resolved {
 		texts = append(texts, byEtcd)
 	}
 	return slices.DeleteFunc(texts, func(text string) bool { return text == value.Value })

@@ -113,10 +113,11 @@ func (in *input) fillAliases(values map[string]*yaml.Node) error {
 	return nil
 }
 
-// warnOfNanoseconds adds a warning for a duration without a unit that is below a millisecond: as in etcd, a plain
-// number is in nanoseconds, which was probably not intended.
+// warnOfNanoseconds warns about a duration without a unit that is shorter than a millisecond. As in etcd, a plain
+// number counts nanoseconds, which the author of such a value probably did not intend.
 func (in *input) warnOfNanoseconds(path, number string) {
 	if n, _ := strconv.ParseInt(number, 0, 64); n > 0 && n < int64(time.Millisecond) {
-		in.warnf(`The key %s is %s nanoseconds: if it should be another unit, write it, as in "%[2]ss" or "%[2]sms".`, path, number)
+		in.warnf(`The key %s is %s nanoseconds: if it should be another unit, write it, as in "%[2]ss" or "%[2]sms".`,
+			path, number)
 	}
 }

@@ -27,15 +27,20 @@ const (
 type fileKeys struct {
 	known    map[string]bool
 	sections map[string]bool // the keys that contain other keys
-	// options holds the options that a file can set, by the letters of their paths and of their flags.
+	// options holds the options that a file can set, indexed by letters(path) and by letters(flag name).
 	options map[string]*option
 
-	values  map[string]*yaml.Node // by path, without those that are null
+	values  map[string]*yaml.Node // by path; keys with a null value are left out
 	ignored []ignoredSetting
 }
 
 func newFileKeys(settings []*setting) *fileKeys {
-	k := &fileKeys{known: map[string]bool{}, sections: map[string]bool{}, options: map[string]*option{}, values: map[string]*yaml.Node{}}
+	k := &fileKeys{
+		known:    map[string]bool{},
+		sections: map[string]bool{},
+		options:  map[string]*option{},
+		values:   map[string]*yaml.Node{},
+	}
 	add := func(path string) {
 		k.known[path] = true
 		for i, c := range path {
@@ -59,13 +64,14 @@ func newFileKeys(settings []*setting) *fileKeys {
 	return k
 }
 
-// letters reduces the spellings of a key to one: client-cert-auth, --client-cert-auth, ETCD_CLIENT_CERT_AUTH and
-// ClientCertAuth.
+// letters normalizes a key, so that client-cert-auth, --client-cert-auth, ETCD_CLIENT_CERT_AUTH and ClientCertAuth all
+// compare equal.
 func letters(key string) string {
 	return strings.TrimPrefix(strings.NewReplacer("-", "", "_", "", " ", "").Replace(strings.ToLower(key)), "etcd")
 }
 
-// collect sorts the entries of a section, whose path is empty or ends with a dot.
+// collect records each entry of a section as a value or as an ignored key. section is empty for the top level, and
+// otherwise ends with a dot.
 func (k *fileKeys) collect(entries []fileEntry, section string) error {
 	last := map[string]int{}
 	for i, e := range entries {
@@ -95,7 +101,7 @@ func (k *fileKeys) collect(entries []fileEntry, section string) error {
 	return nil
 }
 
-// ignore records an entry that has no effect, or the entries inside it.
+// ignore records an entry that has no effect. For a mapping, it records each of the entries inside instead.
 func (k *fileKeys) ignore(e fileEntry, section, reason string) {
 	if e.value.Kind == yaml.MappingNode && len(e.value.Content) > 0 {
 		for _, inner := range entriesOf(e.value) {
@@ -103,12 +109,17 @@ func (k *fileKeys) ignore(e fileEntry, section, reason string) {
 		}
 		return
 	}
-	s := ignoredSetting{what: fmt.Sprintf("key %q in line %d %s", section+e.key, e.line, reason), advice: "keep one of them"}
-	if s.meant = k.meant(section + e.key); s.meant != nil {
-		var err error
-		if s.value, err = fileText(s.meant.value.kind, e.value); err != nil {
-			s.value = "?" // it asks for something
+	s := ignoredSetting{
+		what:   fmt.Sprintf("key %q in line %d %s", section+e.key, e.line, reason),
+		advice: "keep one of them",
+	}
+	s.meant = k.meant(section + e.key)
+	if s.meant != nil {
+		value, err := fileText(s.meant.value.kind, e.value)
+		if err != nil {
+			value = "?" // not empty, so that lacksProtection does not take the key for unset
 		}
+		s.value = value
 	}
 	switch {
 	case reason == inLaterDocument:
@@ -121,7 +132,8 @@ func (k *fileKeys) ignore(e fileEntry, section, reason string) {
 	k.ignored = append(k.ignored, s)
 }
 
-// meant returns the option that a misspelt or misplaced key most likely stands for, or nil.
+// meant returns the option that a misspelled or misplaced key most likely stands for, or nil if none is close enough.
+// Among equally close options it prefers the one that fits the section in which the key was found.
 func (k *fileKeys) meant(path string) *option {
 	path = letters(path)
 	i := strings.LastIndexByte(path, '.') + 1
@@ -140,7 +152,7 @@ func (k *fileKeys) meant(path string) *option {
 	for _, candidate := range candidates {
 		for _, spelling := range known {
 			if max(len(candidate)-len(spelling), len(spelling)-len(candidate)) >= fewest {
-				continue
+				continue // the edit distance is at least the difference in length
 			}
 			if n := editDistance(candidate, spelling); n < fewest {
 				best, fewest = spelling, n

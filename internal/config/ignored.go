@@ -16,24 +16,29 @@ type ignoredSetting struct {
 	value  string
 }
 
-// protectiveFlags returns the flags that protect the member or its data when they differ from their defaults.
+// protectiveFlags returns the flags that protect the member or its data when they differ from their defaults. Flags
+// that need more than a comparison of texts have their own case in lacksProtection.
 func protectiveFlags() []string {
 	return []string{
-		"cert-file", "key-file", "trusted-ca-file", "client-crl-file", "client-cert-allowed-hostname", clientSection + "allowed-cn",
-		"peer-cert-file", "peer-key-file", "peer-trusted-ca-file", "peer-crl-file", "peer-cert-allowed-hostname", "peer-cert-allowed-cn",
+		"cert-file", "key-file", "trusted-ca-file", "client-crl-file", "client-cert-allowed-hostname",
+		clientSection + "allowed-cn",
+		"peer-cert-file", "peer-key-file", "peer-trusted-ca-file", "peer-crl-file", "peer-cert-allowed-hostname",
+		"peer-cert-allowed-cn",
 		"cipher-suites", "tls-min-version", "host-whitelist", "enable-grpc-gateway", "enable-console",
 		"discovery-insecure-transport", "discovery-cacert",
-		"encryption-key", "encrypt-data", "audit-log", "audit-log-policy", "history-retention", "backup", "backup-retention", "datastore",
+		"encryption-key", "encrypt-data", "audit-log", "audit-log-policy", "history-retention", "backup",
+		"backup-retention", "datastore",
 	}
 }
 
-// checkIgnored returns an error if the member is less protected than an ignored setting asks, and otherwise adds a
-// warning for each one.
+// checkIgnored returns an error if an ignored setting asks for a protection that the member would run without. It adds
+// a warning for every other ignored setting.
 func (c *Config) checkIgnored(in *input) error {
 	var refused []string
 	for _, s := range in.ignored {
 		if s.meant != nil && c.lacksProtection(in, s.meant.name, s.value) {
-			refused = append(refused, fmt.Sprintf("the %s, and without it the member is less protected than it asks: %s", s.what, s.advice))
+			refused = append(refused,
+				fmt.Sprintf("the %s, and without it the member is less protected than it asks: %s", s.what, s.advice))
 		} else {
 			c.warnf("The %s and has no effect: %s", s.what, sentence(s.advice))
 		}
@@ -48,11 +53,17 @@ func (c *Config) checkIgnored(in *input) error {
 	return err
 }
 
-// lacksProtection reports whether a setting asks for a protection that the settings in effect do not give.
+// lacksProtection reports whether setting the named flag to text would give a protection that the settings in effect do
+// not give.
 func (c *Config) lacksProtection(in *input, name, text string) bool {
+	if text == "" {
+		return false
+	}
 	asked := newInput()
-	// A value that cannot be parsed asks for something too.
-	if s := asked.byName[name]; text == "" || s.Set(text) == nil && !s.changed() {
+	s := asked.byName[name]
+	err := s.Set(text)
+	// The default asks for no protection. A value that cannot be parsed is assumed to ask for one.
+	if err == nil && !s.changed() {
 		return false
 	}
 	switch name {

@@ -76,7 +76,8 @@ func (a alias) valueIn(in *input) value {
 func (a alias) apply(in *input, text string) error {
 	if a.gate != "" {
 		if _, twice := in.raw.gates[a.gate]; twice {
-			return fmt.Errorf("both --%s and the feature gate %s are set: keep only --feature-gates=%s=%s", a.old, a.gate, a.gate, text)
+			return fmt.Errorf("both --%s and the feature gate %s are set: keep only --feature-gates=%s=%s",
+				a.old, a.gate, a.gate, text)
 		}
 		in.raw.gates[a.gate], _ = strconv.ParseBool(text)
 		in.warnf("--%s was removed in etcd 3.7; it is used as --feature-gates=%s=%s.", a.old, a.gate, text)

@@ -9,7 +9,8 @@ import (
 )
 
 // ErrLogRotationInvalidLogOutput is returned if --log-outputs does not have exactly one file to rotate.
-var ErrLogRotationInvalidLogOutput = errors.New("--log-outputs requires a single file path when --log-rotate-config-json is defined")
+var ErrLogRotationInvalidLogOutput = errors.New(
+	"--log-outputs requires a single file path when --log-rotate-config-json is defined")
 
 // LogRotation is the value of --log-rotation-config-json.
 type LogRotation logging.Rotation
@@ -25,6 +26,7 @@ func (c *Config) readRotation(raw *rawFlags) error {
 			files++
 		}
 	}
+	// Rotation needs exactly one log file. Having none is fine if there is an audit log file to rotate.
 	if files != 1 && (files > 0 || !isLogFile(c.AuditLog)) {
 		return ErrLogRotationInvalidLogOutput
 	}
@@ -47,7 +49,12 @@ func (c *Config) readRotation(raw *rawFlags) error {
 	return nil
 }
 
-// LogOptions describes the log.
+// LogOptions returns the options with which package logging opens the server's log.
 func (c *Config) LogOptions() logging.Options {
-	return logging.Options{Level: c.LogLevel, Format: c.LogFormat, Outputs: c.LogOutputs, Rotation: (*logging.Rotation)(c.LogRotation)}
+	return logging.Options{
+		Level:    c.LogLevel,
+		Format:   c.LogFormat,
+		Outputs:  c.LogOutputs,
+		Rotation: (*logging.Rotation)(c.LogRotation),
+	}
 }

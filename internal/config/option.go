@@ -55,9 +55,9 @@ type setting struct {
 	option
 	text  string // as it was written
 	given bool
-	// canonical and initial are the value and the default in spellings that can be compared.
+	// canonical is the current value and initial is the default, both normalized so that they can be compared.
 	canonical, initial string
-	// misread holds the other texts that etcd makes of the value in a YAML file.
+	// misread holds the strings that etcd would read in place of text if it comes from a YAML file; see misreadings.
 	misread []string
 }
 
@@ -85,14 +85,15 @@ func (s *setting) Set(text string) (err error) {
 	return err
 }
 
-// replace stores a text that is known to be valid, which does not count as setting the flag.
+// replace stores a text that the caller knows to be valid. Unlike Set, it does not mark the flag as given.
 func (s *setting) replace(text string) {
 	s.text = text
 	s.canonical, _ = s.value.parse(text)
 }
 
 func (s *setting) setGiven(given bool) {
-	if s.given = given; s.value.given != nil {
+	s.given = given
+	if s.value.given != nil {
 		*s.value.given = given
 	}
 }

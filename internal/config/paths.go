@@ -13,19 +13,23 @@ import (
 func fileFlags() []string {
 	return []string{
 		"cert-file", "key-file", "trusted-ca-file", "client-cert-file", "client-key-file", "client-crl-file",
-		"peer-cert-file", "peer-key-file", "peer-trusted-ca-file", "peer-client-cert-file", "peer-client-key-file", "peer-crl-file",
+		"peer-cert-file", "peer-key-file", "peer-trusted-ca-file", "peer-client-cert-file", "peer-client-key-file",
+		"peer-crl-file",
 		"discovery-cert", "discovery-key", "discovery-cacert", "audit-log", "log-outputs",
 	}
 }
 
-// resolvePaths expands a leading ~ in all paths. etcd takes ~ literally and misreads some YAML texts, so a name or a
-// directory that exists in such a form stays in use.
+// resolvePaths expands a leading ~ in all paths. etcd takes ~ literally and misreads some YAML values (see
+// misreadings), so an existing member may have its name or its data under etcd's reading. That reading then stays in
+// use.
 func (in *input) resolvePaths(binaryName string, machine host) error {
 	in.keepListedName()
-	if data, name := in.byName["data-dir"], in.byName["name"]; data.text == "" && len(name.misread) > 0 {
-		data.replace(name.text + dataDirSuffix(binaryName))
+	data, member := in.byName["data-dir"], in.byName["name"]
+	if data.text == "" && len(member.misread) > 0 {
+		// The default directory is derived from the name, so it has the same misreadings.
+		data.replace(member.text + dataDirSuffix(binaryName))
 		data.misread = nil
-		for _, text := range name.misread {
+		for _, text := range member.misread {
 			data.misread = append(data.misread, text+dataDirSuffix(binaryName))
 		}
 	}
@@ -41,7 +45,8 @@ func (in *input) resolvePaths(binaryName string, machine host) error {
 			paths = splitList(s.text)
 		}
 		for i, path := range paths {
-			if expanded, err := expandHome(path, machine); err == nil && expanded != path && !machine.holdsData(path) {
+			expanded, err := expandHome(path, machine)
+			if err == nil && expanded != path && !machine.holdsData(path) {
 				paths[i] = expanded
 				s.replace(strings.Join(paths, ","))
 			}
@@ -50,7 +55,7 @@ func (in *input) resolvePaths(binaryName string, machine host) error {
 	return nil
 }
 
-// keepListedName uses a misread name if --initial-cluster knows the member only by that one.
+// keepListedName switches to etcd's misreading of the member's name if --initial-cluster lists only that spelling.
 func (in *input) keepListedName() {
 	name := in.byName["name"]
 	listed, err := ParseInitialCluster(in.raw.initialCluster)
@@ -58,13 +63,15 @@ func (in *input) keepListedName() {
 		return
 	}
 	if i := slices.IndexFunc(name.misread, func(text string) bool { return listed[text] != nil }); i >= 0 {
-		in.warnf("The member is called %s, as initial-cluster lists it and as etcd reads the name %s: write the same name in both keys.", name.misread[i], name.text)
+		in.warnf("The member is called %s, as initial-cluster lists it and as etcd reads the name %s: "+
+			"write the same name in both keys.", name.misread[i], name.text)
 		name.replace(name.misread[i])
 		name.misread = nil
 	}
 }
 
-// resolveDirectory sets a flag to the one reading of its value that holds data, or else to the intended one.
+// resolveDirectory decides which directory a flag names when etcd would read its value differently. The directory that
+// holds data wins; if none does, the value is taken as the user meant it. It is an error if several hold data.
 func (in *input) resolveDirectory(s *setting, machine host) error {
 	intended, err := expandHome(s.text, machine)
 	others := s.misread
@@ -73,7 +80,8 @@ func (in *input) resolveDirectory(s *setting, machine host) error {
 	}
 	others = slices.DeleteFunc(slices.Clone(others), func(dir string) bool { return !machine.holdsData(dir) })
 	if len(others) == 0 {
-		if s.replace(intended); err != nil {
+		s.replace(intended)
+		if err != nil {
 			return fmt.Errorf("--%s: %w; write the whole path", s.name, err)
 		}
 		return nil
@@ -85,8 +93,8 @@ func (in *input) resolveDirectory(s *setting, machine host) error {
 		return fmt.Errorf("%s %s can mean %s or %s, and both hold data: set %[1]s to the path of the one to use",
 			s.name, s.text, shellSafe(others[0]), shellSafe(others[1]))
 	}
-	in.warnf("The directory %s stays in use, because it holds data and etcd reads %s %s that way: set %[2]s to its absolute path.",
-		shellSafe(others[0]), s.name, s.text)
+	in.warnf("The directory %s stays in use, because it holds data and etcd reads %s %s that way: "+
+		"set %[2]s to its absolute path.", shellSafe(others[0]), s.name, s.text)
 	s.replace(others[0])
 	return nil
 }
@@ -99,7 +107,8 @@ func shellSafe(path string) string {
 	return "." + string(filepath.Separator) + path
 }
 
-// expandHome replaces a leading ~ or ~USER by the home directory. As in a shell, the name of an unknown user stays.
+// expandHome replaces a leading ~ or ~USER with the home directory. Like a shell, it leaves the path unchanged if the
+// user is unknown.
 func expandHome(path string, machine host) (string, error) {
 	first, rest, _ := strings.Cut(filepath.ToSlash(path), "/")
 	name, ok := strings.CutPrefix(first, "~")

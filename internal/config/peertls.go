@@ -13,7 +13,8 @@ func (c *Config) readPeerTLS(raw *rawFlags) {
 	o := &c.PeerTLS
 	o.MatchAddress, o.InsecureSkipVerify = !raw.skipPeerAddress, c.PeerAutoTLS
 	o.Protocols = []string{"http/1.1"} // members hijack the connections, which HTTP/2 does not allow
-	o.CipherSuites, o.MinVersion, o.MaxVersion = c.ClientTLS.CipherSuites, c.ClientTLS.MinVersion, c.ClientTLS.MaxVersion
+	o.CipherSuites = c.ClientTLS.CipherSuites
+	o.MinVersion, o.MaxVersion = c.ClientTLS.MinVersion, c.ClientTLS.MaxVersion
 	if c.PeerTLS.TrustedCAFile == "" {
 		// The certificates must be for the domain that the operator has named, not for the hosts in its SRV records.
 		c.PeerTLS.ServerName = c.DiscoverySRV

@@ -7,8 +7,8 @@ import (
 	"strings"
 )
 
-// removedSetting is a flag, with its variable and its key, that etcd 3.4 to 3.6 had and etcd 3.7 lacks. Names with a dot
-// are only keys.
+// removedSetting is a setting that etcd 3.4 to 3.6 had and etcd 3.7 lacks. It can appear as a flag, an environment
+// variable or a key of the config file; a name with a dot can only be a key.
 type removedSetting struct {
 	name string
 	kind kind
@@ -21,7 +21,8 @@ type removedSetting struct {
 func removedSettings() []removedSetting {
 	const noV2 = "the v2 API is gone"
 	return []removedSetting{
-		{"discovery", kindText, "the v2 discovery service is gone; use discovery-config, or name all members in initial-cluster", false},
+		{"discovery", kindText,
+			"the v2 discovery service is gone; use discovery-config, or name all members in initial-cluster", false},
 		{"discovery-fallback", kindText, "", false}, // the flag is in the table
 		{"discovery-proxy", kindText, "", false},
 		{"proxy", kindText, "the v2 proxy is gone; this is a full member of its cluster", true},
@@ -38,7 +39,8 @@ func removedSettings() []removedSetting {
 		{"log-package-levels", kindText, "use log-level", false},
 		{clientSection + "ca-file", kindText, "use trusted-ca-file in client-transport-security", false},
 		{peerSection + "ca-file", kindText, "use trusted-ca-file in peer-transport-security", false},
-		{clientSection + "skip-client-san-verification", kindBool, "only the certificates of members are checked for it", false},
+		{clientSection + "skip-client-san-verification", kindBool,
+			"only the certificates of members are checked for it", false},
 		{"discovery-config.client.max-request-bytes", kindText, "", false},
 		{"discovery-config.client.max-recv-bytes", kindText, "", false},
 	}
@@ -75,7 +77,8 @@ func (l *commandLine) applyRemoved(in *input) error {
 		case !slices.Contains(onLine, f.name):
 			in.noteRemoved("environment variable "+envName(f.name), f.removedSetting, f.value)
 		case f.lacking && enables(f.value):
-			return &UsageError{Err: fmt.Errorf("--%s=%s is not supported: %s; remove the flag if no client needs it", f.name, f.value, f.replacement)}
+			return &UsageError{Err: fmt.Errorf("--%s=%s is not supported: %s; remove the flag if no client needs it",
+				f.name, f.value, f.replacement)}
 		default:
 			in.noteRemoved("flag --"+f.name, f.removedSetting, f.value)
 		}
@@ -92,7 +95,8 @@ func (in *input) noteRemoved(what string, r removedSetting, value string) {
 }
 
 // errV2Discovery is returned for a first start that would find its members with the v2 discovery service.
-var errV2Discovery = errors.New("the setting discovery names a v2 discovery service, which is not supported, so this member would form a cluster of its own: " +
+var errV2Discovery = errors.New("the setting discovery names a v2 discovery service, which is not supported, " +
+	"so this member would form a cluster of its own: " +
 	"name all members in --initial-cluster, or use --discovery-endpoints")
 
 // checkRemoved returns an error if a removed key is the only one that asks for certificates on a TLS listener.
@@ -100,13 +104,16 @@ func (c *Config) checkRemoved(in *input) error {
 	c.needsV2Discovery = slices.Contains(in.removed, "discovery") && !in.byName["initial-cluster"].changed()
 	section := ""
 	switch {
-	case slices.Contains(in.removed, clientSection+"ca-file") && !c.ClientTLS.Empty() && !c.ClientTLS.RequiresClientCert():
+	case slices.Contains(in.removed, clientSection+"ca-file") &&
+		!c.ClientTLS.Empty() && !c.ClientTLS.RequiresClientCert():
 		section = clientSection
-	case slices.Contains(in.removed, peerSection+"ca-file") && !c.PeerTLS.Empty() && !c.PeerTLS.RequiresClientCert():
+	case slices.Contains(in.removed, peerSection+"ca-file") &&
+		!c.PeerTLS.Empty() && !c.PeerTLS.RequiresClientCert():
 		section = peerSection
 	default:
 		return nil
 	}
-	return fmt.Errorf("read config file %s: the key %sca-file has no effect since etcd 3.4, so the member would accept connections without a certificate: "+
+	return fmt.Errorf("read config file %s: the key %sca-file has no effect since etcd 3.4, "+
+		"so the member would accept connections without a certificate: "+
 		"rename it to trusted-ca-file, or remove it if that is intended", c.ConfigFile, section)
 }

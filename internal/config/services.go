@@ -78,7 +78,8 @@ func parseRetention(mode, value string) (int64, error) {
 		return 0, fmt.Errorf("error parsing CompactionRetention: %w", err)
 	}
 	if mode == CompactionRevision && strings.ContainsAny(value, "dw") {
-		return 0, fmt.Errorf("error parsing CompactionRetention: %s is not a number of revisions: use --auto-compaction-mode=periodic for a time", value)
+		return 0, fmt.Errorf("error parsing CompactionRetention: %s is not a number of revisions: "+
+			"use --auto-compaction-mode=periodic for a time", value)
 	}
 	if d < 0 {
 		return 0, fmt.Errorf("error parsing CompactionRetention: %s is negative", value)
@@ -108,7 +109,8 @@ func (c *Config) readAccess(in *input) error {
 	c.BcryptCost = int(min(in.raw.bcryptCost, maxBcryptCost+1))
 	if c.BcryptCost < minBcryptCost || c.BcryptCost > maxBcryptCost {
 		c.BcryptCost = defaultBcryptCost
-		c.warnf("--bcrypt-cost=%s is not between %d and %d; it is set to %d.", in.byName["bcrypt-cost"], minBcryptCost, maxBcryptCost, defaultBcryptCost)
+		c.warnf("--bcrypt-cost=%s is not between %d and %d; it is set to %d.",
+			in.byName["bcrypt-cost"], minBcryptCost, maxBcryptCost, defaultBcryptCost)
 	}
 	ttl := min(in.raw.tokenTTLSeconds, maxTokenTTL)
 	if ttl == 0 {

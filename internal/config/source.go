@@ -10,7 +10,7 @@ import (
 	"strings"
 )
 
-// input is a Config while the sources fill it.
+// input holds a Config that is still being filled from the command line, the environment or a config file.
 type input struct {
 	config *Config
 	raw    rawFlags
@@ -36,9 +36,9 @@ func newInput() *input {
 
 func (in *input) warnf(format string, args ...any) { in.config.warnf(format, args...) }
 
-// normalize gives the settings the values that they mean.
+// normalize runs after all sources are read. It replaces empty values that stand for the default, and resolves paths.
 func (in *input) normalize(binaryName string, machine host) error {
-	// Templates write these without a value, for which a release of etcd uses the default.
+	// Deployment templates often leave these values empty, and etcd's releases then use the default.
 	for _, name := range []string{"auto-compaction-mode", "log-level", "log-format", "metrics"} {
 		if s := in.byName[name]; s.text == "" {
 			s.replace(s.def)
@@ -85,7 +85,8 @@ func readFileSource(path string, flags []string, machine host) (*input, error) {
 	}
 	flags = slices.DeleteFunc(flags, func(name string) bool { return name == "config-file" })
 	if len(flags) > 0 {
-		in.warnf("The settings come from the config file %s alone; ignored from the command line: --%s.", path, strings.Join(flags, ", --"))
+		in.warnf("The settings come from the config file %s alone; ignored from the command line: --%s.",
+			path, strings.Join(flags, ", --"))
 	}
 	return in, nil
 }
@@ -259,14 +260,16 @@ func (l *commandLine) applyEnvironment(in *input, environ []string, vars map[str
 	return nil
 }
 
-// unknownVariable notes a variable that belongs to no flag. Container images and Kubernetes set many with the prefix
-// ETCD_, so only one that is a single typing error away from a flag counts as misspelt.
+// unknownVariable notes a variable that belongs to no flag. Container images and Kubernetes set many variables with the
+// prefix ETCD_, so only a name that is a single typo away from a flag counts as misspelled.
 func (l *commandLine) unknownVariable(in *input, name, value string) {
 	for _, known := range slices.Sorted(slices.Values(l.names())) {
 		if editDistance(name, envName(known)) == 1 {
 			in.ignored = append(in.ignored, ignoredSetting{
-				what: "environment variable " + name + " is unknown", advice: "did you mean " + envName(known) + "?",
-				meant: &l.in.byName[known].option, value: value,
+				what:   "environment variable " + name + " is unknown",
+				advice: "did you mean " + envName(known) + "?",
+				meant:  &l.in.byName[known].option,
+				value:  value,
 			})
 			return
 		}

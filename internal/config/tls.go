@@ -20,10 +20,12 @@ func (c *Config) readTLS(raw *rawFlags) (err error) {
 	if c.ConfigFile != "" && c.SelfSignedCertValidity == 0 {
 		c.SelfSignedCertValidity = 1
 	}
-	if c.ClientTLS.MinVersion, err = certs.ParseVersion(raw.tlsMinVersion); err != nil {
+	c.ClientTLS.MinVersion, err = certs.ParseVersion(raw.tlsMinVersion)
+	if err != nil {
 		return err
 	}
-	if c.ClientTLS.MaxVersion, err = certs.ParseVersion(raw.tlsMaxVersion); err != nil {
+	c.ClientTLS.MaxVersion, err = certs.ParseVersion(raw.tlsMaxVersion)
+	if err != nil {
 		return err
 	}
 	if err := checkVersions(&c.ClientTLS, raw); err != nil {

@@ -157,7 +157,8 @@ func (c *Config) validateBootstrap(raw *rawFlags, clusterText string) error {
 	return nil
 }
 
-// readTimes validates and stores the two intervals in milliseconds. It divides instead of multiplying, which could overflow.
+// readTimes validates and stores the two intervals in milliseconds. It divides instead of multiplying, which could
+// overflow.
 func (c *Config) readTimes(heartbeat, election uint) error {
 	if heartbeat == 0 {
 		return fmt.Errorf("--heartbeat-interval must be >0 (set to %dms)", heartbeat)
@@ -171,7 +172,8 @@ func (c *Config) readTimes(heartbeat, election uint) error {
 	if election > maxElectionMs {
 		return fmt.Errorf("--election-timeout[%vms] is too long, and should be set less than %vms", election, maxElectionMs)
 	}
-	c.HeartbeatInterval, c.ElectionTimeout = time.Duration(heartbeat)*time.Millisecond, time.Duration(election)*time.Millisecond
+	c.HeartbeatInterval = time.Duration(heartbeat) * time.Millisecond
+	c.ElectionTimeout = time.Duration(election) * time.Millisecond
 	return nil
 }
 

@@ -30,7 +30,7 @@ const (
 // value binds a flag to the field that receives it.
 type value struct {
 	kind kind
-	// parse stores a text in the field, and returns it in a spelling by which equal values can be recognized.
+	// parse stores a text in the field. It returns a normalized spelling, which is the same for equal values.
 	parse func(text string) (canonical string, err error)
 	// given, if it is not nil, receives whether the flag was set.
 	given *bool
@@ -50,10 +50,12 @@ func textual[T any](k kind, field *T, parse func(string) (T, error)) value {
 	}}
 }
 
-// scalar binds a value that has several spellings. Its errors are those of the flag package, which etcd shows.
+// scalar binds a value that has several spellings, such as 1 and true. Its errors have the wording of Go's flag
+// package, as etcd's do.
 func scalar[T any](k kind, field *T, parse func(string) (T, error)) value {
 	return value{kind: k, parse: func(text string) (_ string, err error) {
-		switch *field, err = parse(text); {
+		*field, err = parse(text)
+		switch {
 		case errors.Is(err, strconv.ErrRange):
 			return "", errors.New("value out of range")
 		case err != nil:
@@ -70,7 +72,7 @@ func gates(field *map[string]bool) value  { return textual(kindGates, field, par
 func origins(field *[]string) value       { return textual(kindOrigins, field, parseOrigins) }
 func urls(field *[]url.URL) value         { return textual(kindURLs, field, parseURLs) }
 
-// unsplit is a list that is not split yet, because its empty elements matter.
+// unsplit binds a list and leaves the splitting for later, because validation must see its empty elements.
 func unsplit(field *string) value { return textual(kindList, field, verbatim) }
 
 func verbatim(text string) (string, error) { return text, nil }
@@ -104,7 +106,8 @@ func count(field *uint, unit time.Duration) value {
 	return quantity(field, func(text string) (int64, error) { return units.Count(text, unit) })
 }
 
-// quantity binds a bare number, which is read as etcd reads it, or one with a unit.
+// quantity binds a number with or without a unit. A bare number is read as etcd reads it, and anything else goes to
+// withUnit. The tests of T(n) against 0 keep a number out if converting it to T changes its sign.
 func quantity[T uint | uint64 | int64](field *T, withUnit func(string) (int64, error)) value {
 	return measured(kindOther, field, func(text string) (T, error) {
 		if n, err := strconv.ParseUint(text, 0, 64); err == nil && T(n) >= 0 {
@@ -117,10 +120,11 @@ func quantity[T uint | uint64 | int64](field *T, withUnit func(string) (int64, e
 	})
 }
 
-// measured is scalar for a value with a unit, whose errors say how to write it.
+// measured is like scalar, but keeps the parser's error, which tells the user how to write the unit.
 func measured[T any](k kind, field *T, parse func(string) (T, error)) value {
 	return value{kind: k, parse: func(text string) (_ string, err error) {
-		if *field, err = parse(text); err != nil {
+		*field, err = parse(text)
+		if err != nil {
 			return "", fmt.Errorf("parse error: %w", err)
 		}
 		return fmt.Sprint(*field), nil
