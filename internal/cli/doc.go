@@ -1,5 +1,6 @@
-// Package cli assembles the commands of the keelson binary. Each family has a package of its own (clustercmd,
-// historycmd, backupcmd, migratecmd, datadircmd), and cmdline has what they share. These commands are here:
+// Package cli assembles the commands of the keelson binary. Each family of commands has its own package (clustercmd,
+// keycmd, historycmd, backupcmd, migratecmd, datadircmd), and package cmdline holds the code that they share. The
+// remaining commands are defined here:
 //
 //   - server and join, but only their help and shell completion: cmd/keelson runs the server.
 //   - demo starts a cluster of its own and removes it again.

@@ -97,7 +97,8 @@ func gatewayStartCommand() *cobra.Command {
 	f := c.Flags()
 	f.StringVar(&g.listen, "listen-addr", "127.0.0.1:23790", "HOST:PORT on which the gateway accepts clients")
 	f.StringSliceVar(&g.endpoints, "endpoints", []string{"127.0.0.1:2379"}, "client addresses of the members, separated by commas")
-	cmdline.DurationVar(f, &g.delay, "retry-delay", time.Minute, "how long a member that has failed is skipped before it is tried again")
+	cmdline.DurationVar(f, &g.delay, "retry-delay", time.Minute,
+		"how long a member that has failed is skipped before it is tried again")
 	f.StringVar(&g.domain, "discovery-srv", "", "DNS domain whose SRV records list the members; replaces --endpoints")
 	f.StringVar(&g.service, "discovery-srv-name", "", "suffix of the service name in these SRV records")
 	f.BoolVar(&g.plain, "insecure-discovery", false, "also use the SRV records of members without TLS")

@@ -9,7 +9,8 @@ import (
 
 // unlistedCommands returns the commands of etcdctl that work without the word etcdctl and that the help does not list.
 func unlistedCommands() []string {
-	return []string{"alarm", "auth", "check", "compact", "compaction", "defrag", "downgrade", "endpoint", "make-mirror", "snapshot", "txn"}
+	return []string{"alarm", "auth", "check", "compact", "compaction", "defrag", "downgrade", "endpoint", "make-mirror",
+		"snapshot", "txn"}
 }
 
 // etcdctlSubcommand returns a command that runs etcdctl's command of the same name.
@@ -18,7 +19,7 @@ func etcdctlSubcommand(word, short string) *cobra.Command {
 	run := c.RunE
 	c.RunE = func(c *cobra.Command, args []string) error {
 		if line := append([]string{word}, args...); isSnapshotFileCommand(line) {
-			Etcdctl(line...)
+			Etcdctl(line...) // does not return
 		}
 		return run(c, args)
 	}

@@ -129,7 +129,8 @@ func defragCommand() *cobra.Command {
 			case err != nil:
 				return fmt.Errorf("read %s: %w", dir, err)
 			case content == datadir.Empty:
-				return fmt.Errorf("%s contains neither the data of Keelson nor that of an etcd: name a member's data directory with --data-dir", dir)
+				return fmt.Errorf("%s contains neither the data of Keelson nor that of an etcd: "+
+					"name a member's data directory with --data-dir", dir)
 			case content == datadir.Etcd:
 				answer = "Nothing was done: %s contains the data of an etcd, which Keelson imports when a server is started on it.\n"
 			}
@@ -148,7 +149,8 @@ func migrateCommand() *cobra.Command {
 		Short:              "Not supported; prints the alternatives",
 		DisableFlagParsing: true,
 		RunE: func(*cobra.Command, []string) error {
-			return errors.New("nothing was migrated: Keelson starts on the data of etcd 3.5 to 3.8 without a migration. To go back to " +
+			return errors.New("nothing was migrated: " +
+				"Keelson starts on the data of etcd 3.5 to 3.8 without a migration. To go back to " +
 				"an older etcd, write its data directory with \"keelson export --data-dir DIR --to NEW-DIR --version 3.6\"")
 		},
 	}
@@ -167,7 +169,8 @@ func databaseFormats() []string { return []string{"simple", "fields", "json", "t
 // printDatabaseReport opens a database file and prints the result of read in the given format.
 func printDatabaseReport(w io.Writer, file, format string, read func(*etcddir.Database) (*databaseReport, error)) (err error) {
 	if !slices.Contains(databaseFormats(), format) {
-		return cmdline.WithExitCode(fmt.Errorf("unsupported output format: it is one of %s", strings.Join(databaseFormats(), ", ")), exitFormat)
+		return cmdline.WithExitCode(fmt.Errorf("unsupported output format: it is one of %s",
+			strings.Join(databaseFormats(), ", ")), exitFormat)
 	}
 	d, err := etcddir.OpenDatabase(file)
 	if err != nil {

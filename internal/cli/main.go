@@ -68,10 +68,10 @@ func newRoot() *cobra.Command {
 			etcdctlSubcommand("user", "Add, list and remove users, and grant them roles"),
 			etcdctlSubcommand("role", "Add, list and remove roles, and grant them access to keys"),
 		)},
-		{groupFiles, "Data directories and backups:", slices.Concat(datadircmd.Commands(), backupcmd.Commands(), migratecmd.Commands())},
-		{groupOther, "Others; a link to this binary named etcd, etcdctl or etcdutl runs that program:", []*cobra.Command{
-			etcdCommand(), etcdctlCommand(), etcdutlCommand(), versionCommand(),
-		}},
+		{groupFiles, "Data directories and backups:",
+			slices.Concat(datadircmd.Commands(), backupcmd.Commands(), migratecmd.Commands())},
+		{groupOther, "Others; a link to this binary named etcd, etcdctl or etcdutl runs that program:",
+			[]*cobra.Command{etcdCommand(), etcdctlCommand(), etcdutlCommand(), versionCommand()}},
 	} {
 		root.AddGroup(&cobra.Group{ID: g.id, Title: g.title})
 		for _, c := range g.commands {
@@ -95,7 +95,8 @@ func newRoot() *cobra.Command {
 	return root
 }
 
-// listCommands is the usage of the program. It leaves out cobra's synopsis and flags, which say nothing here, to fit on a screen.
+// listCommands prints the usage of the root command. It leaves out cobra's synopsis and flags, which add nothing here,
+// so that the list fits on one screen.
 func listCommands(root *cobra.Command) error {
 	text := ""
 	for _, g := range root.Groups() {
@@ -107,7 +108,8 @@ func listCommands(root *cobra.Command) error {
 		}
 		text += "\n"
 	}
-	_, err := fmt.Fprintf(root.OutOrStderr(), "%sUse \"%s COMMAND --help\" for details. etcdctl's other commands work too, such as auth and txn.\n", text, root.Name())
+	_, err := fmt.Fprintf(root.OutOrStderr(), "%sUse \"%s COMMAND --help\" for details. "+
+		"etcdctl's other commands work too, such as auth and txn.\n", text, root.Name())
 	return err
 }
 

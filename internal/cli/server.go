@@ -33,7 +33,8 @@ func ServerArgs(args []string) (flags []string, joins, ok bool) {
 	case slices.Contains([]string{"-h", "-help", "--help"}, args[0]):
 		return nil, false, false
 	}
-	if _, name := clientcmd.Leading(args); name != "" && !slices.Contains([]string{serverName, joinName, etcdName}, name) {
+	_, name := clientcmd.Leading(args)
+	if name != "" && !slices.Contains([]string{serverName, joinName, etcdName}, name) {
 		return nil, false, false
 	}
 	return args, false, strings.HasPrefix(args[0], "-")
@@ -87,7 +88,8 @@ func joinCommand() *cobra.Command {
 			if len(args) == 0 || slices.Contains(args, "-h") || slices.Contains(args, "--help") {
 				return c.Help()
 			}
-			return cmdline.UsageErrorf("\"keelson join\" needs the ADDRESS of a member before the flags\nSee \"keelson join --help\"")
+			return cmdline.UsageErrorf("\"keelson join\" needs the ADDRESS of a member before the flags\n" +
+				"See \"keelson join --help\"")
 		},
 	}
 	c.Flags().AddGoFlagSet(config.FlagSet()) // for shell completion

@@ -1,8 +1,8 @@
-// Package clientcmd offers the commands of upstream's etcdctl as commands of keelson: get, put, lease, lock and the others.
+// Package clientcmd runs the commands of upstream's etcdctl (get, put, lease, lock and so on) as keelson commands.
 //
-// Upstream's code carries them out and prints their results. This package gives them the flags, variables, contexts and units of
-// all other commands, and adds "get --at", conditions and a lifetime for "put", and YAML. Like package etcdctl, it runs at most one
-// command in a process, which that command may end.
+// Upstream's code carries them out and prints their results. This package gives them the flags, variables, contexts and
+// units of all other commands, and adds "get --at", conditions and a lifetime for "put", and YAML output. As with
+// package etcdctl, a process can run only one of these commands, and the command may exit the process.
 package clientcmd
 
 import (
@@ -22,31 +22,49 @@ import (
 // upstreamCommands returns the constructors of etcdctl's commands by name.
 func upstreamCommands() map[string]func() *cobra.Command {
 	return map[string]func() *cobra.Command{
-		"alarm": command.NewAlarmCommand, "auth": command.NewAuthCommand, "check": command.NewCheckCommand,
-		"compact": command.NewCompactionCommand, "compaction": command.NewCompactionCommand, "defrag": command.NewDefragCommand,
-		"del": command.NewDelCommand, "downgrade": command.NewDowngradeCommand, "elect": command.NewElectCommand,
-		"endpoint": command.NewEndpointCommand, "get": command.NewGetCommand, "lease": command.NewLeaseCommand,
-		"lock": command.NewLockCommand, "make-mirror": command.NewMakeMirrorCommand, "put": command.NewPutCommand,
-		"role": command.NewRoleCommand, "snapshot": command.NewSnapshotCommand, "txn": command.NewTxnCommand,
-		"user": command.NewUserCommand, "watch": command.NewWatchCommand,
+		"alarm":       command.NewAlarmCommand,
+		"auth":        command.NewAuthCommand,
+		"check":       command.NewCheckCommand,
+		"compact":     command.NewCompactionCommand,
+		"compaction":  command.NewCompactionCommand,
+		"defrag":      command.NewDefragCommand,
+		"del":         command.NewDelCommand,
+		"downgrade":   command.NewDowngradeCommand,
+		"elect":       command.NewElectCommand,
+		"endpoint":    command.NewEndpointCommand,
+		"get":         command.NewGetCommand,
+		"lease":       command.NewLeaseCommand,
+		"lock":        command.NewLockCommand,
+		"make-mirror": command.NewMakeMirrorCommand,
+		"put":         command.NewPutCommand,
+		"role":        command.NewRoleCommand,
+		"snapshot":    command.NewSnapshotCommand,
+		"txn":         command.NewTxnCommand,
+		"user":        command.NewUserCommand,
+		"watch":       command.NewWatchCommand,
 	}
 }
 
-// Command returns the command for one of etcdctl's. It builds upstream's only when it is used, because that binds package variables.
+// Command returns a keelson command that runs etcdctl's command named word. It builds upstream's command only when it
+// is used, because upstream's constructors bind their flags to package variables.
 func Command(word, short string) *cobra.Command {
 	c := &cobra.Command{Use: word, Short: short, DisableFlagParsing: true}
 	c.RunE = func(c *cobra.Command, args []string) error { return execute(c, append([]string{word}, args...)) }
-	c.SetHelpFunc(func(c *cobra.Command, _ []string) { _ = execute(c, []string{word, "--help"}) }) // the help has no errors
-	c.ValidArgsFunction = func(c *cobra.Command, args []string, last string) ([]cobra.Completion, cobra.ShellCompDirective) {
-		if execute(c, slices.Concat([]string{CompletionRequest(), word}, args, []string{last})) == nil {
-			os.Exit(0) // the completions are printed
+	c.SetHelpFunc(func(c *cobra.Command, _ []string) {
+		_ = execute(c, []string{word, "--help"}) // printing the help does not fail
+	})
+	c.ValidArgsFunction = func(c *cobra.Command, args []string, last string) ([]string, cobra.ShellCompDirective) {
+		request := slices.Concat([]string{CompletionRequest(), word}, args, []string{last})
+		if err := execute(c, request); err == nil {
+			os.Exit(0) // upstream's command has printed the completions
 		}
 		return nil, cobra.ShellCompDirectiveError
 	}
 	return c
 }
 
-// CompletionRequest returns the hidden cobra command with which the shell requests completions: with or without descriptions.
+// CompletionRequest returns the hidden cobra command with which the shell requests completions: with or without
+// descriptions.
 func CompletionRequest() string {
 	if len(os.Args) > 1 && os.Args[1] == cobra.ShellCompNoDescRequestCmd {
 		return cobra.ShellCompNoDescRequestCmd
@@ -58,11 +76,11 @@ func CompletionRequest() string {
 type invocation struct {
 	cmdline.Connection
 	args []string // the whole command line
-	at   string   // of get
+	at   string   // the --at flag of get
 	put  putOptions
 }
 
-// execute runs a command line in a tree that has only upstream's command for outer.
+// execute runs a command line in a new command tree, which contains only the upstream command that outer stands for.
 func execute(outer *cobra.Command, args []string) error {
 	v := &invocation{args: args}
 	root := &cobra.Command{Use: outer.Root().Name(), SilenceErrors: true, SilenceUsage: true}
@@ -77,14 +95,16 @@ func execute(outer *cobra.Command, args []string) error {
 	root.SetIn(outer.InOrStdin())
 	root.SetOut(outer.OutOrStdout())
 	root.SetErr(outer.ErrOrStderr())
-	root.SetFlagErrorFunc(func(c *cobra.Command, err error) error { return plainFailure(outer.FlagErrorFunc()(c, err)) })
+	root.SetFlagErrorFunc(func(c *cobra.Command, err error) error {
+		return plainFailure(outer.FlagErrorFunc()(c, err))
+	})
 	root.SetArgs(args)
 	cobra.EnablePrefixMatching = true // "lease gr" is "lease grant"
 	defer func() { cobra.EnablePrefixMatching = false }()
 	return root.ExecuteContext(cmp.Or(outer.Context(), outer.Root().Context()))
 }
 
-// plainFailure gives an error the exit code 1, for the mistakes in a command line that etcdctl does not report with 128.
+// plainFailure gives an error the exit code 1. It is for usage errors on which etcdctl exits with 1 instead of 128.
 func plainFailure(err error) error {
 	if err == nil {
 		return nil
@@ -92,7 +112,7 @@ func plainFailure(err error) error {
 	return cmdline.WithExitCode(err, cmdline.ExitError)
 }
 
-// adopt makes one of upstream's commands, and those below it, behave like ours.
+// adopt makes one of upstream's commands, and its subcommands, behave like keelson's own.
 func (v *invocation) adopt(c *cobra.Command) {
 	c.GroupID = ""
 	c.Long = strings.ReplaceAll(c.Long, "etcdctl ", c.Root().Name()+" ")
@@ -103,7 +123,8 @@ func (v *invocation) adopt(c *cobra.Command) {
 		v.adopt(sub)
 	}
 	upstream := c.Run
-	if c.Run = nil; upstream == nil {
+	c.Run = nil
+	if upstream == nil { // the command only groups subcommands
 		c.Args = func(c *cobra.Command, args []string) error {
 			return plainFailure(cmdline.RejectUnknownCommand(c, args))
 		}
@@ -112,7 +133,8 @@ func (v *invocation) adopt(c *cobra.Command) {
 	}
 	switch path(c) {
 	case "get":
-		c.Flags().StringVar(&v.at, "at", "", "get the keys as they were at a time, such as '2026-12-25 18:00', or 10m or 7d before now")
+		c.Flags().StringVar(&v.at, "at", "",
+			"get the keys as they were at a time, such as '2026-12-25 18:00', or 10m or 7d before now")
 	case "put":
 		v.put.flags(c)
 	}
@@ -143,16 +165,19 @@ func (v *invocation) adopt(c *cobra.Command) {
 // path returns the words of a command after the program's name.
 func path(c *cobra.Command) string { return strings.TrimPrefix(c.CommandPath(), c.Root().Name()+" ") }
 
-// connect applies variables and the context, and checks that a server can be reached: etcdctl retries for five seconds and does not
-// report the cause.
+// connect applies the environment and the context, and checks that a server can be reached. Without that check, etcdctl
+// would retry for five seconds and then fail without naming the cause.
 func (v *invocation) connect(c *cobra.Command) error {
-	if err := v.ApplyDefaults(c); err != nil || connectsDifferently(c) {
+	if err := v.ApplyDefaults(c); err != nil {
 		return err
+	}
+	if connectsDifferently(c) {
+		return nil
 	}
 	return v.CheckReachable()
 }
 
-// connectsDifferently reports whether etcdctl finds or contacts the servers in a way that our client lacks.
+// connectsDifferently reports whether a flag makes etcdctl connect in a way that cmdline.Connection does not support.
 func connectsDifferently(c *cobra.Command) bool {
 	return isSet(c, "discovery-srv") || isSet(c, "insecure-transport")
 }
@@ -167,7 +192,7 @@ func (v *invocation) handOver(c *cobra.Command) error {
 	f := c.Flags()
 	errs := []error{cmdline.ExportEnvironment(c)}
 	if !f.Changed("endpoints") {
-		v.Endpoints = nil // the variable is appended to them
+		v.Endpoints = nil // upstream would append the variable's endpoints to these
 	}
 	if f.Changed("output") {
 		errs = append(errs, f.Set("write-out", v.Format))
@@ -175,7 +200,8 @@ func (v *invocation) handOver(c *cobra.Command) error {
 	if !isSet(c, "dial-timeout") {
 		errs = append(errs, f.Set("dial-timeout", upstreamDialTimeout))
 	}
-	if user := c.Flag("user").Value.String(); user != "" && !isSet(c, "auth-jwt-token") && !strings.Contains(user, ":") {
+	user := c.Flag("user").Value.String()
+	if user != "" && !isSet(c, "auth-jwt-token") && !strings.Contains(user, ":") {
 		_, password, err := v.Secure.Credentials()
 		if err != nil {
 			return plainFailure(err)
@@ -187,7 +213,8 @@ func (v *invocation) handOver(c *cobra.Command) error {
 			errs = append(errs, os.Unsetenv(cmdline.VariableName("ETCDCTL_", name)))
 		}
 	}
-	if os.Getenv(clientLogVariable) == "" && !isSet(c, "debug") { // the client would log each error before it is printed
+	if os.Getenv(clientLogVariable) == "" && !isSet(c, "debug") {
+		// At its default level, the client library logs each error that the command then prints.
 		errs = append(errs, os.Setenv(clientLogVariable, "error"))
 	}
 	signal.Reset()
@@ -200,7 +227,8 @@ const clientLogVariable = "ETCD_CLIENT_DEBUG"
 // withClient runs a command that this package carries out itself.
 func (v *invocation) withClient(c *cobra.Command, args []string, act func(*cobra.Command, []string) error) (err error) {
 	if connectsDifferently(c) || isSet(c, "auth-jwt-token") {
-		return cmdline.UsageErrorf("--at, --ttl, --if-revision and --if-absent do not work with --discovery-srv, --insecure-transport or --auth-jwt-token: use --endpoints and --user")
+		return cmdline.UsageErrorf("--at, --ttl, --if-revision and --if-absent do not work with --discovery-srv, " +
+			"--insecure-transport or --auth-jwt-token: use --endpoints and --user")
 	}
 	if !c.Flags().Changed("output") && !c.Flags().Changed("write-out") {
 		v.Format = cmp.Or(os.Getenv("ETCDCTL_WRITE_OUT"), v.Format)
@@ -208,7 +236,8 @@ func (v *invocation) withClient(c *cobra.Command, args []string, act func(*cobra
 	if !slices.Contains([]string{"simple", "json", "fields", "protobuf"}, v.Format) {
 		return cmdline.UsageErrorf("unknown output format %q: use simple, json, yaml, fields or protobuf", v.Format)
 	}
-	if v.Client, err = v.Dial(v.Endpoints); err != nil {
+	v.Client, err = v.Dial(v.Endpoints)
+	if err != nil {
 		return err
 	}
 	defer v.Client.Close() // a failed close loses nothing

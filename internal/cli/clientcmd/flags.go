@@ -17,7 +17,7 @@ import (
 // upstreamDialTimeout is etcdctl's default of --dial-timeout.
 const upstreamDialTimeout = "2s"
 
-// GlobalFlags adds the flags of a connection, and those that only etcdctl has for all its commands, with its defaults.
+// GlobalFlags adds the flags of a connection to c, and etcdctl's other global flags with etcdctl's defaults.
 func GlobalFlags(c *cobra.Command, x *cmdline.Connection) {
 	x.Flags(c)
 	f := c.Flags()
@@ -40,8 +40,9 @@ func GlobalFlags(c *cobra.Command, x *cmdline.Connection) {
 	f.AddFlagSet(rare)
 }
 
-// Leading returns a command line whose global flags before the command have the form --name=value, in which cobra finds the
-// command, and that command's name. The name is empty if other flags precede it, or if there is none.
+// Leading finds the command on a command line that may begin with global flags. It returns the line with those flags
+// rewritten as --name=value, so that cobra does not take a value for the command, and the command's name. If there is
+// no command, or another flag precedes it, the line is unchanged and the name is empty.
 func Leading(args []string) (line []string, name string) {
 	c := new(cobra.Command)
 	GlobalFlags(c, new(cmdline.Connection))
@@ -58,14 +59,15 @@ func Leading(args []string) (line []string, name string) {
 	return append(line, f.Args()...), f.Arg(0)
 }
 
-// PrepareEtcdctl passes the KEELSON_* variables and the context to upstream's etcdctl. It leaves errors in the flags to etcdctl.
+// PrepareEtcdctl passes the KEELSON_* variables and the context to upstream's etcdctl. It leaves errors in the flags to
+// etcdctl.
 func PrepareEtcdctl(args []string) error {
 	var x cmdline.Connection
 	c := new(cobra.Command)
 	GlobalFlags(c, &x)
 	c.Flags().BoolP("help", "h", false, "")
 	c.Flags().ParseErrorsAllowlist.UnknownFlags = true
-	if c.Flags().Parse(args) != nil || c.Flags().Changed("help") {
+	if err := c.Flags().Parse(args); err != nil || c.Flags().Changed("help") {
 		return nil //nolint:nilerr // etcdctl explains its own flags
 	}
 	if err := cmdline.ApplyEnvironment(c, os.Getenv); err != nil {
@@ -74,7 +76,7 @@ func PrepareEtcdctl(args []string) error {
 	return cmdline.ExportEnvironment(c)
 }
 
-// convertedValue is a number of upstream's that also accepts our spellings.
+// convertedValue wraps a numeric flag of upstream's so that it also accepts values such as 10m, 8MiB or 3,631.
 type convertedValue struct {
 	pflag.Value
 	parse func(string) (int64, error)
@@ -92,7 +94,7 @@ func convertFlag(f *pflag.Flag, parse func(string) (int64, error)) {
 	f.Value = convertedValue{f.Value, parse}
 }
 
-// convert returns the number that a text means. A bare number is left to upstream.
+// convert rewrites a text as the bare number that upstream expects. A text that already is one stays unchanged.
 func convert(text string, parse func(string) (int64, error)) (string, error) {
 	if _, err := strconv.ParseInt(text, 0, 64); err == nil {
 		return text, nil
@@ -117,14 +119,15 @@ func acceptUnits(c *cobra.Command) {
 	c.PersistentFlags().VisitAll(accept)
 }
 
-// convertArguments does the same for a command's arguments.
+// convertArguments rewrites, in place, the revision of "compaction" and the TTL of "lease grant" as bare numbers.
 func convertArguments(c *cobra.Command, args []string) (err error) {
 	switch {
 	case len(args) != 1:
 	case path(c) == "compaction":
 		args[0], err = convert(args[0], units.Revision)
 	case path(c) == "lease grant":
-		if args[0], err = convert(args[0], seconds); err != nil {
+		args[0], err = convert(args[0], seconds)
+		if err != nil {
 			return cmdline.UsageErrorf("%w", err)
 		}
 	}

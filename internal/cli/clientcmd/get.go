@@ -14,7 +14,8 @@ import (
 
 // getAt prints keys as they were at a time, in the form in which etcdctl prints them.
 func (v *invocation) getAt(c *cobra.Command, args []string) error {
-	others := []string{"rev", "order", "sort-by", "count-only", "stream", "consistency", "min-create-rev", "max-create-rev", "min-mod-rev", "max-mod-rev"}
+	others := []string{"rev", "order", "sort-by", "count-only", "stream", "consistency", "min-create-rev",
+		"max-create-rev", "min-mod-rev", "max-mod-rev"}
 	if err := cmdline.RefuseFlags(c, others, "cannot be used with --at"); err != nil {
 		return err
 	}
@@ -35,7 +36,8 @@ func (v *invocation) getAt(c *cobra.Command, args []string) error {
 	if err != nil {
 		return err
 	}
-	if limit, _ := c.Flags().GetInt64("limit"); limit > 0 && limit < r.Count { // upstream declares the flag
+	limit, _ := c.Flags().GetInt64("limit") // cannot fail: upstream declares the flag
+	if limit > 0 && limit < r.Count {
 		r.Kvs, r.More = r.Kvs[:limit], true
 	}
 	for _, kv := range r.Kvs {
@@ -56,9 +58,11 @@ func (v *invocation) getAt(c *cobra.Command, args []string) error {
 
 // keyRange returns the keys that the arguments and flags of get name.
 func keyRange(c *cobra.Command, args []string) (key, end []byte, err error) {
-	switch prefix, from := isOn(c, "prefix"), isOn(c, "from-key"); {
+	prefix, from := isOn(c, "prefix"), isOn(c, "from-key")
+	switch {
 	case len(args) == 0 || len(args) > 2 || prefix && from || (prefix || from) && len(args) == 2:
-		return nil, nil, cmdline.UsageErrorf("get needs a key, and at most one of the end of a range, --prefix and --from-key")
+		return nil, nil, cmdline.UsageErrorf("get needs a key, and at most one of the end of a range, " +
+			"--prefix and --from-key")
 	case prefix:
 		key, end = historycmd.PrefixRange(args)
 		return key, end, nil

@@ -12,8 +12,8 @@ import (
 	"github.com/keelson-db/keelson/internal/cli/cmdline"
 )
 
-// readableKey is a key for people: text as text, and the objects of Kubernetes decoded. It has one of the fields for the key, and
-// one of those for the value.
+// readableKey is a key-value pair for people to read: text is shown as text, and Kubernetes objects are decoded. At
+// most one of Key and KeyBase64 is set, and at most one of Value, ValueBase64 and Object.
 type readableKey struct {
 	Key            string            `json:"key,omitempty"`
 	KeyBase64      []byte            `json:"key_base64,omitempty"`
@@ -32,7 +32,8 @@ func (k *readableKey) UnmarshalJSON(data []byte) error {
 	if err := json.Unmarshal(data, kv); err != nil {
 		return err
 	}
-	k.CreateRevision, k.ModRevision, k.Version, k.Lease = kv.CreateRevision, kv.ModRevision, kv.Version, cmdline.Hex(uint64(kv.Lease))
+	k.CreateRevision, k.ModRevision, k.Version = kv.CreateRevision, kv.ModRevision, kv.Version
+	k.Lease = cmdline.Hex(uint64(kv.Lease))
 	k.Key, k.KeyBase64 = textOrBinary(kv.Key)
 	if object, err := kubeobject.Decode(kv.Value); err == nil {
 		k.Object = object
@@ -42,7 +43,7 @@ func (k *readableKey) UnmarshalJSON(data []byte) error {
 	return nil
 }
 
-// readableEvent is an event of a watch. etcdctl prints its type as a number, and leaves out that of a put.
+// readableEvent is an event of a watch with its type by name. etcdctl prints a number, and omits it for a put.
 type readableEvent struct {
 	Type   eventType    `json:"type"`
 	Kv     *readableKey `json:"kv"`
@@ -87,7 +88,8 @@ func printKeys(out *cmdline.Printer, response []byte) error {
 	}{r.Header.Revision, r.Count, r.More, append([]readableKey{}, r.Kvs...)})
 }
 
-// readable returns the valid JSON of a field with all keys in it readable, and everything else as it is.
+// readable rewrites the value of a JSON field so that the keys and values in it are readable, at any depth. Everything
+// else is copied unchanged and stays in its order. value must be valid JSON.
 func readable(field string, value json.RawMessage) json.RawMessage {
 	switch field {
 	case "kvs", "prev_kvs":
@@ -115,20 +117,21 @@ func readable(field string, value json.RawMessage) json.RawMessage {
 			name, _ = token.(string)
 		}
 		var member json.RawMessage
-		if d.Decode(&member) != nil {
+		if err := d.Decode(&member); err != nil {
 			return value
 		}
 		end := int(d.InputOffset())
-		result = append(append(result, value[copied:end-len(member)]...), readable(name, member)...)
+		result = append(result, value[copied:end-len(member)]...)
+		result = append(result, readable(name, member)...)
 		copied = end
 	}
 	return append(result, value[copied:]...)
 }
 
-// recode returns a value as T writes it. What is no T stays as it is.
+// recode decodes a value into a T and encodes it again. A value that does not fit T is returned unchanged.
 func recode[T any](value json.RawMessage) json.RawMessage {
 	var t T
-	if json.Unmarshal(value, &t) != nil {
+	if err := json.Unmarshal(value, &t); err != nil {
 		return value
 	}
 	if result, err := json.Marshal(t); err == nil {

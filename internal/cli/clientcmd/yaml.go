@@ -17,8 +17,8 @@ import (
 	"github.com/keelson-db/keelson/internal/cli/cmdline"
 )
 
-// runAsYAML runs the command with JSON output and converts that. It needs another process, because upstream's code prints to the
-// standard output of its process and may end it at any moment.
+// runAsYAML runs the command with JSON output and converts that. It needs another process, because upstream's code
+// prints to the standard output of its process and may end it at any moment.
 func (v *invocation) runAsYAML(c *cobra.Command) error {
 	out, err := cmdline.PrinterFor(c, v.Format)
 	if err != nil {
@@ -28,13 +28,16 @@ func (v *invocation) runAsYAML(c *cobra.Command) error {
 	if err != nil {
 		return fmt.Errorf("find this program's file: %w", err)
 	}
+	// The added flag goes last, so that it overrides the user's format, but before a "--", which ends the flags.
 	end := len(v.args)
 	if dash := c.ArgsLenAtDash(); dash >= 0 {
 		end -= c.Flags().NArg() - dash + 1
 	}
-	child := exec.CommandContext(c.Context(), self, slices.Insert(slices.Clone(v.args), end, "--output=json")...) //nolint:gosec // this program
-	child.Args[0], child.Stdin, child.Stderr = cmdline.ProductName, os.Stdin, os.Stderr
-	child.Cancel = func() error { return child.Process.Signal(syscall.SIGTERM) } // on which a lock is released
+	args := slices.Insert(slices.Clone(v.args), end, "--output=json")
+	child := exec.CommandContext(c.Context(), self, args...) //nolint:gosec // this program
+	child.Args[0] = cmdline.ProductName
+	child.Stdin, child.Stderr = os.Stdin, os.Stderr
+	child.Cancel = func() error { return child.Process.Signal(syscall.SIGTERM) } // lets "lock" release its lock
 	lines, err := child.StdoutPipe()
 	if err != nil {
 		return err

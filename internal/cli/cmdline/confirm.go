@@ -9,7 +9,7 @@ import (
 // Confirmation is a question before a change that is hard to take back.
 type Confirmation struct {
 	Question string
-	Answer   string // that the operator has to type
+	Answer   string // what the operator must type to confirm
 	Refused  string // what happens without a terminal, such as "nothing was changed"
 	Action   string // what --yes would do, such as "restore these keys"
 }

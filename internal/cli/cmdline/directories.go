@@ -13,13 +13,15 @@ type Directories struct{ Data, wal []string }
 
 // Flags adds the flags, and --encryption-key.
 func (d *Directories) Flags(c *cobra.Command) {
-	c.Flags().StringArrayVar(&d.Data, "data-dir", nil, "data directory of a stopped member; repeat the flag to name several members")
+	c.Flags().StringArrayVar(&d.Data, "data-dir", nil,
+		"data directory of a stopped member; repeat the flag to name several members")
 	EncryptionKeyFlag(c.Flags())
-	c.Flags().StringArrayVar(&d.wal, "wal-dir", nil, "directory of that member's raft log, if it is not in the data directory; repeat the flag in the order of --data-dir")
+	c.Flags().StringArrayVar(&d.wal, "wal-dir", nil, "directory of that member's raft log, "+
+		"if it is not in the data directory; repeat the flag in the order of --data-dir")
 }
 
-// EncryptedDisk returns a file system that decrypts data directories with the keys of --encryption-key. If there are any, what a
-// command writes is encrypted too.
+// EncryptedDisk returns a file system that decrypts data directories with the keys of --encryption-key. If the flag is
+// given, the files that a command writes are encrypted too.
 func EncryptedDisk(c *cobra.Command, disk vfs.FS) (vfs.FS, error) {
 	keys, err := EncryptionKeys(c)
 	return envelope.NewFS(disk, keys, keys != nil), err
@@ -28,7 +30,8 @@ func EncryptedDisk(c *cobra.Command, disk vfs.FS) (vfs.FS, error) {
 // Check returns an error if the flags cannot be paired.
 func (d *Directories) Check() error {
 	if len(d.wal) > len(d.Data) {
-		return UsageErrorf("more --wal-dir than --data-dir flags: the first --wal-dir belongs to the first --data-dir, and so on")
+		return UsageErrorf("more --wal-dir than --data-dir flags: " +
+			"the first --wal-dir belongs to the first --data-dir, and so on")
 	}
 	return nil
 }

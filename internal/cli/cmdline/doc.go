@@ -1,5 +1,5 @@
-// Package cmdline has what all commands share: the connection to a server and its flags, the two output formats, errors
-// and exit codes.
+// Package cmdline holds the code that all commands share: the connection to a server and its flags, the output formats,
+// errors and exit codes.
 //
 // Error messages are written for operators at a terminal and say what to do next. Flags that etcdctl has too
 // have the same names. Run escapes all output, because keys, values and names come from other users.

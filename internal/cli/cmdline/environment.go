@@ -13,7 +13,8 @@ import (
 
 // EnvironmentFlags returns the flags that can also be set with KEELSON_* and ETCDCTL_* variables.
 func EnvironmentFlags() []string {
-	return []string{"context", "endpoints", "cacert", "cert", "key", "insecure-skip-tls-verify", "user", "password", "command-timeout", "dial-timeout"}
+	return []string{"context", "endpoints", "cacert", "cert", "key", "insecure-skip-tls-verify", "user", "password",
+		"command-timeout", "dial-timeout"}
 }
 
 // VariableName returns the name of the environment variable for a flag.
@@ -23,13 +24,15 @@ func VariableName(prefix, name string) string {
 
 // Variable returns the name and the value of the variable that sets a flag. KEELSON_* takes precedence over ETCDCTL_*.
 func Variable(flag string, getenv func(string) string) (name, value string) {
-	if name = VariableName("KEELSON_", flag); getenv(name) == "" {
+	name = VariableName("KEELSON_", flag)
+	if getenv(name) == "" {
 		name = VariableName("ETCDCTL_", flag)
 	}
 	return name, getenv(name)
 }
 
-// ApplyEnvironment sets flags that are not on the command line from the environment and from a context.
+// ApplyEnvironment sets the flags that are not on the command line from the environment and from a context. A context
+// that the user names overrides the variables; the current context only fills in what they leave unset.
 func ApplyEnvironment(c *cobra.Command, getenv func(string) string) error {
 	saved, named, err := chooseContext(c, getenv)
 	if err != nil {
@@ -37,8 +40,11 @@ func ApplyEnvironment(c *cobra.Command, getenv func(string) string) error {
 	}
 	for _, name := range EnvironmentFlags() {
 		f := c.Flags().Lookup(name)
-		if f == nil || f.Changed || name == "password" && strings.Contains(c.Flag("user").Value.String(), ":") {
+		if f == nil || f.Changed {
 			continue
+		}
+		if name == "password" && strings.Contains(c.Flag("user").Value.String(), ":") {
+			continue // the user is given as NAME:PASSWORD
 		}
 		source, value := Variable(name, getenv)
 		if own, ok := saved[name]; ok && (named || value == "") {
@@ -47,8 +53,10 @@ func ApplyEnvironment(c *cobra.Command, getenv func(string) string) error {
 		if value == "" {
 			continue
 		}
-		switch err := f.Value.Set(value); {
-		case err != nil && strings.HasPrefix(source, "ETCDCTL_") && strings.HasSuffix(name, "-timeout"): // etcdctl runs with it
+		err := f.Value.Set(value)
+		switch {
+		case err != nil && strings.HasPrefix(source, "ETCDCTL_") && strings.HasSuffix(name, "-timeout"):
+			// etcdctl runs in spite of such a value, so this is only a warning.
 			c.PrintErrf("%s is ignored: %v\n", source, err)
 		case err != nil:
 			return UsageErrorf("%s=%s: %w", source, value, err)
@@ -57,8 +65,9 @@ func ApplyEnvironment(c *cobra.Command, getenv func(string) string) error {
 	return nil
 }
 
-// chooseContext returns the flags' values in the context that applies. A context that is named replaces the variables. The
-// current one applies only if nothing else names servers, which its user and its certificate are not meant for.
+// chooseContext returns the values of the context that applies, by flag name, or nil if none does. named reports
+// whether --context or KEELSON_CONTEXT chose it. The current context does not apply if a flag or a variable names the
+// servers, because its user and its certificate are not meant for them.
 func chooseContext(c *cobra.Command, getenv func(string) string) (values map[string]string, named bool, err error) {
 	flag := c.Flags().Lookup("context")
 	if flag == nil {
@@ -73,7 +82,8 @@ func chooseContext(c *cobra.Command, getenv func(string) string) (values map[str
 	}
 	name = cmp.Or(name, getenv("KEELSON_CONTEXT"))
 	_, endpoints := Variable("endpoints", getenv)
-	if _, domain := Variable("discovery-srv", getenv); name == "" && endpoints+domain != "" {
+	_, domain := Variable("discovery-srv", getenv)
+	if name == "" && (endpoints != "" || domain != "") {
 		return nil, false, nil
 	}
 	file, err := contexts.Load()
@@ -85,8 +95,12 @@ func chooseContext(c *cobra.Command, getenv func(string) string) (values map[str
 		return nil, false, UsageErrorf("%w", err)
 	}
 	return map[string]string{
-		"endpoints": strings.Join(saved.Endpoints, ","), "cacert": saved.CACert, "cert": saved.Cert, "key": saved.Key,
-		"insecure-skip-tls-verify": strconv.FormatBool(saved.SkipVerify), "user": saved.User,
+		"endpoints":                strings.Join(saved.Endpoints, ","),
+		"cacert":                   saved.CACert,
+		"cert":                     saved.Cert,
+		"key":                      saved.Key,
+		"insecure-skip-tls-verify": strconv.FormatBool(saved.SkipVerify),
+		"user":                     saved.User,
 	}, name != "", nil
 }
 

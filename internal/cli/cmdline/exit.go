@@ -29,7 +29,7 @@ func UsageErrorf(format string, args ...any) error {
 	return &exitCodeError{fmt.Errorf(format, args...), ExitArguments}
 }
 
-// ExplainedError has the advice for an error, so that Explain does not add it again.
+// ExplainedError returns an error whose message already has advice for the user, so that Explain adds none.
 func ExplainedError(format string, args ...any) error {
 	return &exitCodeError{fmt.Errorf(format, args...), ExitError}
 }

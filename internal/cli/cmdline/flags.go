@@ -26,14 +26,16 @@ func RejectUnknownCommand(c *cobra.Command, args []string) error {
 	if near := c.SuggestionsFor(args[0]); len(near) > 0 {
 		hint = "; did you mean " + strings.Join(near, " or ") + "?"
 	}
-	return UsageErrorf("there is no command %q%s\nSee \"%s --help\"", c.CommandPath()+" "+args[0], hint, c.CommandPath())
+	return UsageErrorf("there is no command %q%s\nSee \"%s --help\"",
+		c.CommandPath()+" "+args[0], hint, c.CommandPath())
 }
 
 // ArgumentCount returns a check that a command has between least and most arguments.
 func ArgumentCount(least, most int) cobra.PositionalArgs {
 	return func(c *cobra.Command, args []string) error {
 		if len(args) < least || len(args) > most {
-			return UsageErrorf("wrong number of arguments; the command is: %s\nSee \"%s --help\"", c.UseLine(), c.CommandPath())
+			return UsageErrorf("wrong number of arguments; the command is: %s\nSee \"%s --help\"",
+				c.UseLine(), c.CommandPath())
 		}
 		return nil
 	}
@@ -51,7 +53,8 @@ func RefuseFlags(c *cobra.Command, names []string, reason string) error {
 
 // EncryptionKeyFlag adds the flag that EncryptionKeys reads.
 func EncryptionKeyFlag(f *pflag.FlagSet) {
-	f.String("encryption-key", "", "keys of encrypted data, as the flag of the server names them: file:///PATH or command:PROGRAM, separated by commas")
+	f.String("encryption-key", "", "keys of encrypted data, as the flag of the server names them: "+
+		"file:///PATH or command:PROGRAM, separated by commas")
 }
 
 // EncryptionKeys returns the keys that --encryption-key names; nil if it is not given.

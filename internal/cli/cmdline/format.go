@@ -12,10 +12,10 @@ import (
 	"github.com/keelson-db/keelson/internal/state/membership"
 )
 
-// Cell returns a user's text for a table, where it stays in its line and its column.
+// Cell escapes a user's text for a table, so that it cannot break out of its line or its column.
 func Cell(text string) string { return strings.ReplaceAll(terminal.Escape(text), "\t", `\t`) }
 
-// Printable returns a key for a terminal.
+// Printable returns a key as it is, or in Go's quotes if it has characters that need escaping.
 func Printable(key []byte) string {
 	quoted := fmt.Sprintf("%q", key)
 	if text := string(key); quoted == `"`+text+`"` {
@@ -65,7 +65,7 @@ func FormatTime(at time.Time) string {
 	return at.UTC().Format(time.RFC3339Nano)
 }
 
-// WrittenAt returns a time for people; the zero time is empty.
+// WrittenAt returns the clause ", written at TIME," in local time, or "" for the zero time.
 func WrittenAt(at time.Time) string {
 	if at.IsZero() {
 		return ""
@@ -79,7 +79,14 @@ func HumanBytes(n int64) string { return units.FormatSize(n) }
 // MembershipToJSON converts members that were read from files.
 func MembershipToJSON(list []membership.Member) (out []JSONMember) {
 	for _, m := range list {
-		out = append(out, JSONMember{ID: Hex(uint64(m.ID)), Name: m.Name, Learner: m.Learner, Replica: m.Replica, PeerURLs: m.PeerURLs, ClientURLs: m.ClientURLs})
+		out = append(out, JSONMember{
+			ID:         Hex(uint64(m.ID)),
+			Name:       m.Name,
+			Learner:    m.Learner,
+			Replica:    m.Replica,
+			PeerURLs:   m.PeerURLs,
+			ClientURLs: m.ClientURLs,
+		})
 	}
 	return out
 }

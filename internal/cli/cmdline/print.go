@@ -17,7 +17,7 @@ type Printer struct {
 	w         io.Writer
 	json      bool // also for YAML, which has the same fields
 	yaml      bool
-	documents int // of YAML that were printed
+	documents int // number of YAML documents printed so far
 }
 
 // TextPrinter returns a printer for people.
@@ -82,7 +82,7 @@ func FormatFlag(c *cobra.Command, format *string) {
 	c.Flags().Lookup("write-out").Usage = "alias of --output, for users of etcdctl"
 }
 
-// PrintingCommand completes c as a command that needs no server: it adds the output flags and runs act.
+// PrintingCommand turns c into a command that needs no server. It adds the output flags, and the command calls act.
 func PrintingCommand(c *cobra.Command, act func(out *Printer, args []string) error) *cobra.Command {
 	var format string
 	FormatFlag(c, &format)
@@ -96,7 +96,8 @@ func PrintingCommand(c *cobra.Command, act func(out *Printer, args []string) err
 	return c
 }
 
-// StartProgress returns a progress, which is shown until ended is called if the output is for people.
+// StartProgress returns a progress counter and, unless the output is for programs, shows it on standard error. Calling
+// ended stops the display; it may be called more than once.
 func StartProgress(c *cobra.Command, out *Printer) (p *etcdimport.Progress, ended func()) {
 	p = new(etcdimport.Progress)
 	if out.IsJSON() {

@@ -17,17 +17,19 @@ type SecurityFlags struct {
 	caFile, certFile, keyFile string
 	insecureSkipVerify        bool
 	user, password            string
-	command                   *cobra.Command // at whose terminal the password is asked for
+	command                   *cobra.Command // its terminal is used to ask for the password
 }
 
 // Flags adds the flags.
 func (s *SecurityFlags) Flags(c *cobra.Command) {
 	s.command = c
 	f := c.Flags()
-	f.StringVar(&s.caFile, "cacert", "", "PEM file with the CA certificates that verify the servers (default those of the system)")
+	f.StringVar(&s.caFile, "cacert", "",
+		"PEM file with the CA certificates that verify the servers (default those of the system)")
 	f.StringVar(&s.certFile, "cert", "", "PEM file with the client certificate; needs --key")
 	f.StringVar(&s.keyFile, "key", "", "PEM file with the key of the client certificate")
-	f.BoolVar(&s.insecureSkipVerify, "insecure-skip-tls-verify", false, "do not verify the servers' certificates; only for tests")
+	f.BoolVar(&s.insecureSkipVerify, "insecure-skip-tls-verify", false,
+		"do not verify the servers' certificates; only for tests")
 	f.StringVar(&s.user, "user", "", "NAME or NAME:PASSWORD to log in with; a missing password is asked for")
 	f.StringVar(&s.password, "password", "", "password of --user (environment: KEELSON_PASSWORD)")
 }
@@ -37,7 +39,10 @@ func (s *SecurityFlags) TLSConfig() (*tls.Config, error) {
 	if s.caFile == "" && s.certFile == "" && s.keyFile == "" && !s.insecureSkipVerify {
 		return nil, nil
 	}
-	c := &tls.Config{MinVersion: tls.VersionTLS12, InsecureSkipVerify: s.insecureSkipVerify} //nolint:gosec // it was asked for by name
+	c := &tls.Config{
+		MinVersion:         tls.VersionTLS12,
+		InsecureSkipVerify: s.insecureSkipVerify, //nolint:gosec // the user asked for it with a flag
+	}
 	if s.caFile != "" {
 		text, err := os.ReadFile(s.caFile)
 		if err != nil {
@@ -61,7 +66,7 @@ func (s *SecurityFlags) TLSConfig() (*tls.Config, error) {
 	return c, nil
 }
 
-// loadKeyPair is tls.LoadX509KeyPair for files in any encoding of text.
+// loadKeyPair is like tls.LoadX509KeyPair, but also reads the other text encodings that package textfile knows.
 func loadKeyPair(certFile, keyFile string) (tls.Certificate, error) {
 	cert, err := os.ReadFile(certFile)
 	if err != nil {
@@ -80,7 +85,8 @@ func CheckCertificates(caFile, certFile, keyFile string) error {
 	return err
 }
 
-// Credentials returns the user name and the password; both are empty without --user. If the password is missing, it asks once.
+// Credentials returns the user name and the password; both are empty without --user. If the password is missing, it
+// prompts for it and remembers the answer for later calls.
 func (s *SecurityFlags) Credentials() (name, password string, err error) {
 	if s.user == "" && s.password != "" && s.command.Flags().Changed("password") {
 		return "", "", UsageErrorf("--password needs --user NAME")
@@ -99,8 +105,10 @@ func (s *SecurityFlags) Credentials() (name, password string, err error) {
 		return name, password, nil
 	}
 	t := terminal.Terminal{In: s.command.InOrStdin(), Out: s.command.ErrOrStderr()}
-	if s.password, err = t.Password(s.command.Context(), "Password of "+name+": "); err == nil && s.password == "" {
-		err = UsageErrorf("the password of %s is missing: type it, or use --password, KEELSON_PASSWORD or --user NAME:PASSWORD", name)
+	s.password, err = t.Password(s.command.Context(), "Password of "+name+": ")
+	if err == nil && s.password == "" {
+		err = UsageErrorf("the password of %s is missing: "+
+			"type it, or use --password, KEELSON_PASSWORD or --user NAME:PASSWORD", name)
 	}
 	return name, s.password, err
 }

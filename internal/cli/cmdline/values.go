@@ -23,7 +23,7 @@ func (v parsedValue[T]) Type() string { return v.kind }
 
 func (v parsedValue[T]) String() string {
 	if *v.field == *new(T) {
-		return "0" // for which the help shows no default
+		return "0" // pflag shows no default in the help for this text
 	}
 	return fmt.Sprint(*v.field)
 }
@@ -58,7 +58,8 @@ func RevisionVar(f *pflag.FlagSet, field *int64, name, usage string) {
 	}}, name, usage)
 }
 
-// EchoTime tells on standard error which time a text was taken for, unless that is exactly what was written.
+// EchoTime prints on standard error how a time that the user wrote was understood. It prints nothing for a time in RFC
+// 3339, which is unambiguous.
 func EchoTime(c *cobra.Command, text string, at time.Time) {
 	if _, err := time.Parse(time.RFC3339, text); err != nil {
 		fmt.Fprintf(c.ErrOrStderr(), "%q is %s.\n", text, units.FormatTime(at))

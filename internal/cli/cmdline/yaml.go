@@ -20,7 +20,8 @@ func (p *Printer) printYAML(value []byte) error {
 		return fmt.Errorf("print: %w", err)
 	}
 	var text strings.Builder
-	if p.documents++; p.documents > 1 {
+	p.documents++
+	if p.documents > 1 {
 		text.WriteString("---\n")
 	}
 	e := yaml.NewEncoder(&text)
@@ -42,7 +43,8 @@ func yamlNode(d *json.Decoder) (*yaml.Node, error) {
 	case json.Number:
 		n.Kind, n.Value = yaml.ScalarNode, token.String()
 	case json.Delim:
-		if n.Kind = yaml.SequenceNode; token == '{' {
+		n.Kind = yaml.SequenceNode
+		if token == '{' {
 			n.Kind = yaml.MappingNode
 		}
 		for d.More() {
@@ -58,7 +60,7 @@ func yamlNode(d *json.Decoder) (*yaml.Node, error) {
 			return n, n.Encode(token)
 		}
 		n.SetString(token)
-		n.Style = yaml.DoubleQuotedStyle // the one style with escapes, and that keeps white space at the start
+		n.Style = yaml.DoubleQuotedStyle // only this style has escapes, and it keeps leading white space
 	default:
 		err = n.Encode(token)
 	}

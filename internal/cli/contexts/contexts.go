@@ -1,5 +1,5 @@
-// Package contexts keeps named connections to clusters in a file of the user, and finds the connection of a Kubernetes
-// control-plane node. It starts no goroutines.
+// Package contexts stores named connections to clusters in a per-user file, and detects the connection settings of a
+// Kubernetes control-plane node. It starts no goroutines.
 package contexts
 
 import (
@@ -20,10 +20,10 @@ import (
 	"github.com/keelson-db/keelson/internal/cli/yamlerr"
 )
 
-// PathVariable is the environment variable that names another file than the default one.
+// PathVariable is the environment variable that overrides the path of the file.
 const PathVariable = "KEELSON_CONTEXTS_FILE"
 
-// Context is how to reach one cluster. The fields have the names of the flags. It has no password.
+// Context describes how to reach one cluster. Its keys are named after the flags. It never holds a password.
 type Context struct {
 	Endpoints  []string `yaml:"endpoints" json:"endpoints"`
 	CACert     string   `yaml:"cacert,omitempty" json:"cacert,omitempty"`
@@ -39,7 +39,7 @@ type File struct {
 	Current  string             `yaml:"current"`
 	Contexts map[string]Context `yaml:"contexts"`
 
-	document yaml.Node // what is saved, with the user's comments
+	document yaml.Node // the parsed file, which Save writes back so that the user's comments survive
 }
 
 // Load reads the user's file. A missing file, or a missing home directory, has no contexts.
@@ -50,12 +50,16 @@ func Load() (*File, error) {
 	}
 	data, err := os.ReadFile(f.Path)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		if _, closed := os.Stat(filepath.Dir(f.Path)); closed == nil || os.Getenv(PathVariable) != "" {
+		// The default file is optional if its directory is out of reach, for example because the home directory is
+		// another user's after su.
+		_, dirErr := os.Stat(filepath.Dir(f.Path))
+		if dirErr == nil || os.Getenv(PathVariable) != "" {
 			return nil, fmt.Errorf("read the contexts: %w", err)
-		} // otherwise the home directory is another user's, as after su, or no directory
+		}
 	}
 	if err := f.parse(textfile.Decode(data)); err != nil {
-		return nil, fmt.Errorf("the contexts in %s are not valid: %w\nCorrect the file, or give --endpoints", f.Path, err)
+		return nil, fmt.Errorf("the contexts in %s are not valid: %w\nCorrect the file, or give --endpoints",
+			f.Path, err)
 	}
 	return f, nil
 }
@@ -66,7 +70,8 @@ func (f *File) parse(text []byte) error {
 	if err := d.Decode(f); err != nil && !errors.Is(err, io.EOF) {
 		return yamlerr.Explain(text, err)
 	}
-	if more := new(any); !errors.Is(d.Decode(more), io.EOF) && *more != nil {
+	var more any
+	if err := d.Decode(&more); !errors.Is(err, io.EOF) && more != nil {
 		return errors.New("there is a second document after ---")
 	}
 	for _, name := range f.Names() {
@@ -77,8 +82,12 @@ func (f *File) parse(text []byte) error {
 	if err := yaml.Unmarshal(text, &f.document); err != nil {
 		return err
 	}
-	if len(f.document.Content) == 0 {
-		f.document = yaml.Node{Kind: yaml.DocumentNode, HeadComment: strings.TrimSpace(string(text)), Content: []*yaml.Node{{}}}
+	if len(f.document.Content) == 0 { // the file is empty or has only comments, which are kept
+		f.document = yaml.Node{
+			Kind:        yaml.DocumentNode,
+			HeadComment: strings.TrimSpace(string(text)),
+			Content:     []*yaml.Node{{}},
+		}
 	}
 	return nil
 }
@@ -86,11 +95,12 @@ func (f *File) parse(text []byte) error {
 // Names returns the names of the contexts in order.
 func (f *File) Names() []string { return slices.Sorted(maps.Keys(f.Contexts)) }
 
-// Get returns a context. Its relative paths begin at the directory of the file.
+// Get returns a context, with relative paths resolved against the directory of the file.
 func (f *File) Get(name string) (Context, error) {
 	c, ok := f.Contexts[name]
 	if !ok {
-		return c, fmt.Errorf("there is no context %q in %s: \"keelson context list\" prints the names, and \"keelson context use\" chooses one", name, f.Path)
+		return c, fmt.Errorf("there is no context %q in %s: "+
+			"\"keelson context list\" prints the names, and \"keelson context use\" chooses one", name, f.Path)
 	}
 	for _, path := range []*string{&c.CACert, &c.Cert, &c.Key} {
 		if *path != "" && !filepath.IsAbs(*path) {
@@ -115,7 +125,7 @@ func (f *File) Use(name string) {
 	field(f.document.Content[0], "current").SetString(name)
 }
 
-// Remove removes a context, which then is not the current one either. Save writes the change.
+// Remove removes a context. If it was the current one, none is current afterwards. Save writes the change.
 func (f *File) Remove(name string) {
 	delete(f.Contexts, name)
 	all := field(f.document.Content[0], "contexts")
@@ -127,7 +137,7 @@ func (f *File) Remove(name string) {
 	}
 }
 
-// field returns the value of a key in a mapping, which it adds if it is missing. An empty node becomes a mapping.
+// field returns the value of a key in a mapping, and adds the key if it is missing. An empty node becomes a mapping.
 func field(mapping *yaml.Node, key string) *yaml.Node {
 	if len(mapping.Content) == 0 {
 		mapping.Kind, mapping.Tag, mapping.Value, mapping.Style = yaml.MappingNode, "", "", 0
@@ -151,7 +161,9 @@ func (f *File) Save() error {
 	var text bytes.Buffer
 	e := yaml.NewEncoder(&text)
 	e.SetIndent(2)
-	if err := errors.Join(e.Encode(&f.document), e.Close(), new(File).parse(text.Bytes())); err != nil {
+	// The text is parsed again, so that a file that Load would reject is never written.
+	encodeErr := errors.Join(e.Encode(&f.document), e.Close())
+	if err := errors.Join(encodeErr, new(File).parse(text.Bytes())); err != nil {
 		return fmt.Errorf("%s was not changed, because it would not be valid: %w", f.Path, err)
 	}
 	path := f.Path

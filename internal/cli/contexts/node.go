@@ -14,10 +14,11 @@ import (
 	"github.com/keelson-db/keelson/internal/base/textfile"
 )
 
-// apiServerManifest names the store of a kubeadm node, whether it runs on the node or elsewhere.
+// apiServerManifest is where a kubeadm node names its etcd, whether that runs on the node or elsewhere.
 const apiServerManifest = "etc/kubernetes/manifests/kube-apiserver.yaml"
 
-// Detect returns the distribution of the control-plane node whose file system is at root, and the connection to its store.
+// Detect returns the distribution of the control-plane node whose file system is at root, and the connection to its
+// store.
 func Detect(root string) (distribution string, c Context, err error) {
 	var found []string
 	for _, name := range []string{"kubeadm", "k3s", "rke2"} {
@@ -30,22 +31,26 @@ func Detect(root string) (distribution string, c Context, err error) {
 		switch {
 		case errors.Is(err, fs.ErrNotExist):
 		case errors.Is(err, fs.ErrPermission):
-			return "", c, fmt.Errorf("%w: the files of a control plane belong to root, so run this command and those that use the context with sudo", err)
+			return "", c, fmt.Errorf("%w: the files of a control plane belong to root, "+
+				"so run this command and those that use the context with sudo", err)
 		case err != nil:
 			return "", c, err
 		default:
-			found, c = append(found, name), one
+			found = append(found, name)
+			c = one
 		}
 	}
 	switch len(found) {
 	case 0:
-		return "", c, fmt.Errorf("this is no control-plane node of kubeadm, k3s or RKE2 with an etcd: %s has neither %s, nor "+
-			"var/lib/rancher/{k3s,rke2}/server/db/etcd/member, nor an http or https datastore-endpoint in etc/rancher/{k3s,rke2}/config.yaml. "+
+		return "", c, fmt.Errorf("this is no control-plane node of kubeadm, k3s or RKE2 with an etcd: "+
+			"%s has neither %s, nor var/lib/rancher/{k3s,rke2}/server/db/etcd/member, "+
+			"nor an http or https datastore-endpoint in etc/rancher/{k3s,rke2}/config.yaml. "+
 			"Give --endpoints and the certificates", root, apiServerManifest)
 	case 1:
 		return found[0], c, nil
 	}
-	return "", Context{}, fmt.Errorf("this node has the files of %s: give --endpoints and the certificates of the one that runs", strings.Join(found, " and of "))
+	return "", Context{}, fmt.Errorf("this node has the files of %s: "+
+		"give --endpoints and the certificates of the one that runs", strings.Join(found, " and of "))
 }
 
 func detectKubeadm(root string) (c Context, err error) {
@@ -92,7 +97,7 @@ type rancherConfig struct {
 	KeyFile  string `yaml:"datastore-keyfile"`
 }
 
-// readRancherConfig reads config.yaml and then its drop-in files, of which the last wins.
+// readRancherConfig reads config.yaml and then its drop-in files. A later file overrides an earlier one.
 func readRancherConfig(root, name string) (rancherConfig, error) {
 	config := rancherConfig{DataDir: "/var/lib/rancher/" + name}
 	first := filepath.Join(root, "etc/rancher", name, "config.yaml")
@@ -118,8 +123,9 @@ func readRancherConfig(root, name string) (rancherConfig, error) {
 	return config, nil
 }
 
-// detectRancher finds an external store or the embedded etcd. It looks for that etcd's data, because a server with a SQL datastore
-// has the certificates too, and db/etcd/name.
+// detectRancher returns the connection to the external store of k3s or RKE2, or else to its embedded etcd. It
+// recognizes the embedded etcd by its data, because a server backed by a SQL database also has the certificates and the
+// file db/etcd/name.
 func detectRancher(root, name string) (Context, error) {
 	config, err := readRancherConfig(root, name)
 	if err != nil {
@@ -133,7 +139,10 @@ func detectRancher(root, name string) (Context, error) {
 			return filepath.Join(root, path)
 		}
 		return Context{
-			Endpoints: strings.Split(config.Endpoint, ","), CACert: inRoot(config.CAFile), Cert: inRoot(config.CertFile), Key: inRoot(config.KeyFile),
+			Endpoints: strings.Split(config.Endpoint, ","),
+			CACert:    inRoot(config.CAFile),
+			Cert:      inRoot(config.CertFile),
+			Key:       inRoot(config.KeyFile),
 		}, nil
 	}
 	server := filepath.Join(root, config.DataDir, "server")
@@ -141,6 +150,8 @@ func detectRancher(root, name string) (Context, error) {
 	dir := filepath.Join(server, "tls", "etcd")
 	return Context{
 		Endpoints: []string{"https://127.0.0.1:2379"},
-		CACert:    filepath.Join(dir, "server-ca.crt"), Cert: filepath.Join(dir, "client.crt"), Key: filepath.Join(dir, "client.key"),
+		CACert:    filepath.Join(dir, "server-ca.crt"),
+		Cert:      filepath.Join(dir, "client.crt"),
+		Key:       filepath.Join(dir, "client.key"),
 	}, err
 }

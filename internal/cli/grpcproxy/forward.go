@@ -1,9 +1,10 @@
-// Package grpcproxy is "etcd grpc-proxy": it forwards each gRPC call to a member, with the caller's token, and keeps no state.
+// Package grpcproxy implements "etcd grpc-proxy". It forwards each gRPC call to a member, with the caller's token, and
+// keeps no state.
 //
 // # Goroutines and limits
 //
-// A call has two goroutines, one for each direction, which end with it. Flags bound the size of messages and the number of
-// calls on a connection; headerTimeout and memberTimeout bound HTTP requests.
+// A call has two goroutines, one for each direction, which end with it. Flags bound the size of messages and the number
+// of calls on a connection; headerTimeout and memberTimeout bound HTTP requests.
 package grpcproxy
 
 import (
@@ -21,7 +22,7 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
-// rawCodec leaves messages as the bytes that they are.
+// rawCodec passes messages through as bytes, without decoding them.
 type rawCodec struct{}
 
 func (rawCodec) Name() string { return "proto" }
@@ -33,7 +34,7 @@ func (rawCodec) Unmarshal(data []byte, v any) error {
 	return nil
 }
 
-// rewrite changes a message on its way; nil changes nothing.
+// rewrite changes an encoded message before it is forwarded. A nil rewrite leaves it unchanged.
 type rewrite func(message []byte) ([]byte, error)
 
 // forwarder passes calls on to the members.
@@ -54,22 +55,23 @@ func (f *forwarder) handle(_ any, client grpc.ServerStream) error {
 		response = f.listSelf
 	}
 	md, _ := metadata.FromIncomingContext(client.Context())
-	md.Delete("grpc-accept-encoding") // each connection has its own
+	md.Delete("grpc-accept-encoding") // each of the two connections negotiates its own compression
 	ctx, cancel := context.WithCancelCause(metadata.NewOutgoingContext(client.Context(), md))
 	defer cancel(nil)
-	member, err := f.members.NewStream(ctx, &grpc.StreamDesc{ClientStreams: true, ServerStreams: true}, method, grpc.ForceCodec(rawCodec{}))
+	member, err := f.members.NewStream(ctx, &grpc.StreamDesc{ClientStreams: true, ServerStreams: true}, method,
+		grpc.ForceCodec(rawCodec{}))
 	if err != nil {
 		return err
 	}
 	go func() {
 		if err := copyMessages(member.SendMsg, client.RecvMsg, request); errors.Is(err, io.EOF) {
-			_ = member.CloseSend() // a failure is the result of the call
+			_ = member.CloseSend() // a failure shows up when the responses are read
 		} else {
 			cancel(err)
 		}
 	}()
 	if header, err := member.Header(); err == nil && len(header) > 0 {
-		_ = client.SetHeader(header) // nothing was sent yet
+		_ = client.SetHeader(header) // cannot fail, because nothing was sent yet
 	}
 	err = copyMessages(client.SendMsg, member.RecvMsg, response)
 	switch {
@@ -99,7 +101,8 @@ func copyMessages(send, receive func(any) error, change rewrite) error {
 	}
 }
 
-// listSelf replaces the members with the proxy, as etcd's does, so that clients that follow the list stay behind it.
+// listSelf replaces the member list with the proxy itself, as etcd's proxy does, so that clients that sync their
+// endpoints from the list keep using the proxy.
 func (f *forwarder) listSelf(message []byte) ([]byte, error) {
 	r := new(pb.MemberListResponse)
 	if err := proto.Unmarshal(message, r); err != nil {

@@ -18,11 +18,11 @@ import (
 	"github.com/keelson-db/keelson/internal/pb/lockpb"
 )
 
-// namespace is the prefix that all keys have in the cluster and lack for the clients.
+// namespace is a key prefix. The proxy adds it to the keys in requests and removes it from the keys in responses.
 type namespace []byte
 
-// rewrites returns what has to be done to the requests and responses of a method. A method that may have keys in unknown places
-// is refused.
+// rewrites returns the rewrites for the requests and responses of a method. It refuses a method that it does not know,
+// because keys in its messages could escape the namespace.
 func (n namespace) rewrites(method string) (request, response rewrite, err error) {
 	if len(n) == 0 {
 		return nil, nil, nil
@@ -43,10 +43,12 @@ func (n namespace) rewrites(method string) (request, response rewrite, err error
 			return editing(pair[0].ProtoReflect().Type(), n.add), editing(pair[1].ProtoReflect().Type(), n.strip), nil
 		}
 	}
-	return nil, nil, status.Errorf(codes.Unimplemented, "grpc-proxy: %s does not work with --namespace: connect to a member", method)
+	return nil, nil, status.Errorf(codes.Unimplemented,
+		"grpc-proxy: %s does not work with --namespace: connect to a member", method)
 }
 
-// lockMessages returns the request and the response of each method of locks and elections, which are in no registry.
+// lockMessages returns the request and response types of the lock and election methods, which the protobuf registry
+// does not have.
 func lockMessages() map[string][2]proto.Message {
 	return map[string][2]proto.Message{
 		"Lock":     {new(lockpb.LockRequest), new(lockpb.LockResponse)},
@@ -98,7 +100,8 @@ func editField(m protoreflect.Message, name protoreflect.Name, edit func([]byte)
 func (n namespace) add(m protoreflect.Message) {
 	isRange := false
 	editField(m, "range_end", func(end []byte) []byte {
-		switch isRange = len(end) > 0; {
+		isRange = len(end) > 0
+		switch {
 		case !isRange:
 			return nil
 		case bytes.Equal(end, []byte{0}): // up to the last key
@@ -109,7 +112,7 @@ func (n namespace) add(m protoreflect.Message) {
 	_, watches := m.Interface().(*pb.WatchCreateRequest)
 	editField(m, "key", func(key []byte) []byte {
 		if len(key) == 0 && !isRange && !watches {
-			return nil // which the member refuses
+			return nil // the key stays empty, so that the member refuses the request
 		}
 		return slices.Concat(n, key)
 	})

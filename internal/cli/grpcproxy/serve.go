@@ -34,14 +34,16 @@ const (
 
 // serve runs the proxy until the context ends. files is nil without TLS for clients.
 func (o *options) serve(ctx context.Context, files *certs.Reloader, log *slog.Logger) error {
-	o.members.DialOptions = []grpc.DialOption{grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(messageLimit(o.maxReceive)))}
+	limit := grpc.MaxCallRecvMsgSize(messageLimit(o.maxReceive))
+	o.members.DialOptions = []grpc.DialOption{grpc.WithDefaultCallOptions(limit)}
 	client, err := clientv3.New(o.members)
 	if err != nil {
 		return cmdline.UsageErrorf("cannot use --endpoints: %w", err)
 	}
 	defer client.Close() // a failed close loses nothing
 	f := &forwarder{members: client.ActiveConnection(), namespace: namespace(o.namespace), advertise: o.advertise}
-	calls := grpc.NewServer(grpc.UnknownServiceHandler(f.handle), grpc.ForceServerCodec(rawCodec{}), grpc.MaxRecvMsgSize(messageLimit(o.maxSend)))
+	calls := grpc.NewServer(grpc.UnknownServiceHandler(f.handle), grpc.ForceServerCodec(rawCodec{}),
+		grpc.MaxRecvMsgSize(messageLimit(o.maxSend)))
 	pages := memberPages(client.Endpoints, o.members.TLS)
 
 	ctx, cancel := context.WithCancel(ctx)
@@ -84,7 +86,7 @@ func (o *options) serve(ctx context.Context, files *certs.Reloader, log *slog.Lo
 	return nil
 }
 
-// messageLimit returns the size of the largest message for a flag, in which 0 sets no limit.
+// messageLimit converts the value of a size flag, in which 0 means no limit, to a message size for gRPC.
 func messageLimit(flag int64) int {
 	if flag == 0 {
 		return math.MaxInt32
@@ -92,7 +94,8 @@ func messageLimit(flag int64) int {
 	return int(min(flag, math.MaxInt32))
 }
 
-// openPort listens at HOST:PORT or a URL that is none of the endpoints.
+// openPort listens at an address, given as HOST:PORT or as a URL. It fails if the address is one of the endpoints,
+// because the proxy would then forward calls to itself.
 func (o *options) openPort(ctx context.Context, address string) (net.Listener, error) {
 	network, addr := cmdline.Address(address)
 	l, err := new(net.ListenConfig).Listen(ctx, network, addr)
@@ -101,8 +104,10 @@ func (o *options) openPort(ctx context.Context, address string) (net.Listener, e
 	}
 	for _, endpoint := range o.members.Endpoints {
 		member, err := tcpproxy.ParseEndpoints([]string{endpoint})
-		if port, ok := l.(*net.TCPListener); ok && err == nil && errors.Is(tcpproxy.CheckLoop(port, member), tcpproxy.ErrLoop) {
-			return nil, errors.Join(fmt.Errorf("the endpoint %s is the proxy itself: set --endpoints to the addresses of the members", endpoint), l.Close())
+		port, isTCP := l.(*net.TCPListener)
+		if isTCP && err == nil && errors.Is(tcpproxy.CheckLoop(port, member), tcpproxy.ErrLoop) {
+			return nil, errors.Join(fmt.Errorf("the endpoint %s is the proxy itself: "+
+				"set --endpoints to the addresses of the members", endpoint), l.Close())
 		}
 	}
 	return l, nil
@@ -114,19 +119,26 @@ func (o *options) newServer(handler http.Handler, log *slog.Logger) *http.Server
 	protocols.SetHTTP2(true)
 	protocols.SetUnencryptedHTTP2(true)
 	return &http.Server{
-		Handler: handler, Protocols: protocols, ReadHeaderTimeout: headerTimeout, ErrorLog: slog.NewLogLogger(log.Handler(), slog.LevelDebug),
-		HTTP2: &http.HTTP2Config{MaxConcurrentStreams: int(min(o.maxStreams, math.MaxInt32)), SendPingTimeout: o.pingInterval, PingTimeout: o.pingTimeout},
+		Handler: handler, Protocols: protocols, ReadHeaderTimeout: headerTimeout,
+		ErrorLog: slog.NewLogLogger(log.Handler(), slog.LevelDebug),
+		HTTP2: &http.HTTP2Config{
+			MaxConcurrentStreams: int(min(o.maxStreams, math.MaxInt32)),
+			SendPingTimeout:      o.pingInterval,
+			PingTimeout:          o.pingTimeout,
+		},
 	}
 }
 
-// memberPages serves /metrics and /health of the first member that is well, and the metrics of this process.
+// memberPages relays /metrics and /health from the first member that answers with 200 OK. It serves the proxy's own
+// metrics under /proxy/metrics.
 func memberPages(endpoints func() []string, security *tls.Config) http.Handler {
 	client := &http.Client{Timeout: memberTimeout, Transport: &http.Transport{TLSClientConfig: security.Clone()}}
 	relay := func(path string) http.HandlerFunc {
 		return func(w http.ResponseWriter, r *http.Request) {
 			var reasons []string
 			for _, endpoint := range endpoints() {
-				page, kind, err := fetch(r.Context(), client, strings.TrimSuffix(cmdline.URLOf(endpoint, security), "/")+path)
+				url := strings.TrimSuffix(cmdline.URLOf(endpoint, security), "/") + path
+				page, kind, err := fetch(r.Context(), client, url)
 				if err == nil {
 					w.Header().Set("Content-Type", kind)
 					_, _ = w.Write(page) // fails if the client is gone
@@ -136,7 +148,8 @@ func memberPages(endpoints func() []string, security *tls.Config) http.Handler {
 			}
 			w.Header().Set("Content-Type", "application/json")
 			w.WriteHeader(http.StatusServiceUnavailable)
-			_ = json.NewEncoder(w).Encode(map[string]string{"health": "false", "reason": strings.Join(reasons, "; ")}) // likewise
+			answer := map[string]string{"health": "false", "reason": strings.Join(reasons, "; ")}
+			_ = json.NewEncoder(w).Encode(answer) // fails if the client is gone
 		}
 	}
 	mux := http.NewServeMux()
@@ -158,7 +171,8 @@ func fetch(ctx context.Context, client *http.Client, url string) (page []byte, k
 		return nil, "", err
 	}
 	defer response.Body.Close()
-	if page, err = io.ReadAll(response.Body); err == nil && response.StatusCode != http.StatusOK {
+	page, err = io.ReadAll(response.Body)
+	if err == nil && response.StatusCode != http.StatusOK {
 		err = fmt.Errorf("%s: %s: %s", url, response.Status, page)
 	}
 	return page, response.Header.Get("Content-Type"), err

@@ -23,11 +23,12 @@ func (f *File) readConsul(data []byte) error {
 	}
 	for _, e := range list {
 		var value []byte
-		if json.Unmarshal(e.Value, &value) != nil {
+		if err := json.Unmarshal(e.Value, &value); err != nil {
 			return fmt.Errorf("the key %q has no \"value\" in Base64, as \"consul kv export\" writes it", e.Key)
 		}
 		if e.Flags != 0 {
-			return fmt.Errorf("the key %q has flags, which Keelson does not store: set them to 0 in the file to import it without them", e.Key)
+			return fmt.Errorf("the key %q has flags, which Keelson does not store: "+
+				"set them to 0 in the file to import it without them", e.Key)
 		}
 		if err := f.add(e.Key, string(value)); err != nil {
 			return err
@@ -44,7 +45,8 @@ func (f *File) readEtcdctl(data []byte) error {
 		More  bool
 		Count int
 	}
-	switch err := json.Unmarshal(data, &r); {
+	err := json.Unmarshal(data, &r)
+	switch {
 	case err != nil:
 		return fmt.Errorf("this is not a valid output of \"etcdctl get -w json\": %w", err)
 	case r.More || len(r.Kvs) == 0 && r.Count > 0:

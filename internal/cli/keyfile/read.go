@@ -18,7 +18,8 @@ import (
 	"github.com/keelson-db/keelson/internal/cli/yamlerr"
 )
 
-// Parse reads a file. A value is the text that is written, whatever type YAML would give it.
+// Parse reads a file of keys in any of the supported formats. Values are taken as they are written, whatever type YAML
+// would give them: 007 stays "007".
 func Parse(data []byte) (*File, error) {
 	data = textfile.Decode(data)
 	f := &File{Keys: map[string]string{}}
@@ -36,10 +37,13 @@ func Parse(data []byte) (*File, error) {
 	}
 	var root yaml.Node
 	d := yaml.NewDecoder(bytes.NewReader(data))
-	if err := d.Decode(&root); errors.Is(err, io.EOF) {
+	err := d.Decode(&root)
+	if errors.Is(err, io.EOF) {
 		return nil, errors.New("the file is empty")
-	} else if err != nil {
-		return nil, fmt.Errorf("%w; keys belong between \"keys:\" and \"complete: true\", all indented alike with spaces", yamlerr.Explain(data, err))
+	}
+	if err != nil {
+		return nil, fmt.Errorf("%w; keys belong between \"keys:\" and \"complete: true\", "+
+			"all indented alike with spaces", yamlerr.Explain(data, err))
 	}
 	if err := d.Decode(new(yaml.Node)); !errors.Is(err, io.EOF) {
 		return nil, errors.New("the file has more than one document: import each from a file of its own")
@@ -50,7 +54,8 @@ func Parse(data []byte) (*File, error) {
 // jsonStart matches a text that begins, after any comments, as JSON does.
 var jsonStart = regexp.MustCompile(`^(?:\s|#.*\n)*[/{\[]`)
 
-// jsonExtras matches the comments and trailing commas that people add to JSON, and strings, which may contain the like.
+// jsonExtras matches the comments and trailing commas that people add to JSON. It also matches strings, so that their
+// content is not mistaken for a comment.
 var jsonExtras = regexp.MustCompile(`"(?:[^"\\]|\\.)*"|(?://|#).*|/\*(?s:.*?)\*/|,\s*[}\]]`)
 
 // withoutComments returns JSON without comments and trailing commas.
@@ -69,7 +74,8 @@ func withoutComments(data []byte) []byte {
 	return data
 }
 
-// withYAMLEscapes rewrites the strings of valid JSON, because the parser of YAML does not know surrogate pairs.
+// withYAMLEscapes rewrites the strings of valid JSON with escapes that the YAML parser accepts. That parser does not
+// understand surrogate pairs.
 func withYAMLEscapes(data []byte) (out []byte) {
 	for {
 		at := bytes.IndexByte(data, '"')
@@ -100,10 +106,11 @@ func decode(s string) (string, error) {
 	return string(data), err
 }
 
-// scalar returns the text of a node.
+// scalar returns the text of a scalar node, or the decoded content of a {base64: ...} mapping.
 func scalar(n *yaml.Node) (string, error) {
 	switch {
-	case n.Kind == yaml.MappingNode && len(n.Content) == 2 && n.Content[0].Value == "base64" && n.Content[1].Kind == yaml.ScalarNode:
+	case n.Kind == yaml.MappingNode && len(n.Content) == 2 && n.Content[0].Value == "base64" &&
+		n.Content[1].Kind == yaml.ScalarNode:
 		return decode(n.Content[1].Value)
 	case n.Kind != yaml.ScalarNode, n.Style&yaml.TaggedStyle != 0 && n.Tag != "!!str":
 		return "", errors.New("expected text or {base64: ...}: put the value in quotes, or in a block after |")
@@ -111,7 +118,7 @@ func scalar(n *yaml.Node) (string, error) {
 	return n.Value, nil
 }
 
-// each calls do for the members of a mapping.
+// each calls do for every member of a mapping. It adds the line number to an error that has none yet.
 func each(n *yaml.Node, do func(name string, value *yaml.Node) error) error {
 	if n.Kind != yaml.MappingNode {
 		return fmt.Errorf("line %d: expected names with values, as \"keelson keys export\" writes them", n.Line)
@@ -138,7 +145,9 @@ func (f *File) read(root *yaml.Node) error {
 			return fmt.Errorf("%q appears twice", name)
 		}
 		seen[name] = true
-		complete = complete && root.Style&yaml.FlowStyle != 0 // a closing brace shows the end, so the order is free
+		// "complete: true" proves that nothing was cut off only if it comes last. In the flow style, as in JSON, the
+		// closing brace proves that, so the fields may come in any order.
+		complete = complete && root.Style&yaml.FlowStyle != 0
 		switch name {
 		case "prefix":
 			f.Prefix = new(string)
@@ -146,7 +155,8 @@ func (f *File) read(root *yaml.Node) error {
 		case "cluster":
 			f.Cluster, err = scalar(n)
 		case "revision":
-			if f.Revision, err = strconv.ParseInt(strings.TrimSuffix(n.Value, ".0"), 10, 64); err != nil {
+			f.Revision, err = strconv.ParseInt(strings.TrimSuffix(n.Value, ".0"), 10, 64)
+			if err != nil {
 				err = fmt.Errorf("the revision %q is not a whole number", n.Value)
 			}
 		case "complete":
@@ -162,7 +172,8 @@ func (f *File) read(root *yaml.Node) error {
 		return err
 	}
 	if !complete {
-		return errors.New("the file has a prefix but does not end with \"complete: true\", so it may have been cut off: export it again")
+		return errors.New("the file has a prefix but does not end with \"complete: true\", " +
+			"so it may have been cut off: export it again")
 	}
 	for _, key := range f.Sorted() {
 		if !strings.HasPrefix(key, *f.Prefix) {

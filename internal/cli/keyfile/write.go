@@ -1,4 +1,5 @@
-// Package keyfile writes keys and values as YAML or JSON for people, and reads such files and the exports of Consul and etcdctl.
+// Package keyfile writes keys and values as YAML or JSON for people, and reads such files and the exports of Consul and
+// etcdctl.
 //
 // Goroutines: none. Limits: a file is held in memory.
 package keyfile
@@ -18,15 +19,17 @@ import (
 
 // File is a set of keys.
 type File struct {
-	Prefix   *string // of all keys; nil unless the file claims to have every key with it
-	Cluster  string  // the ID of the cluster that it was exported from
-	Revision int64   // at which it was exported
+	Prefix   *string // if set, the file claims to hold every key with this prefix, and no other
+	Cluster  string  // the ID of the cluster that the keys were exported from
+	Revision int64   // the revision at which they were exported
 	Keys     map[string]string
 }
 
 // isText reports whether a text passes through editors and terminals unchanged.
 func isText(text string) bool {
-	return utf8.ValidString(text) && !strings.ContainsFunc(text, func(r rune) bool { return r != '\n' && r != '\t' && !strconv.IsPrint(r) })
+	return utf8.ValidString(text) && !strings.ContainsFunc(text, func(r rune) bool {
+		return r != '\n' && r != '\t' && !strconv.IsPrint(r)
+	})
 }
 
 // text is a string that is written as {base64: ...} if it is binary.

@@ -63,7 +63,7 @@ func DiscoverMembers(ctx context.Context, resolver Resolver, domain, name string
 	return members, nil
 }
 
-// ErrLoop is the error of CheckLoop for an endpoint that is the listener.
+// ErrLoop is wrapped by the error that CheckLoop returns for an endpoint that is the listener itself.
 var ErrLoop = errors.New("the address on which the gateway listens")
 
 // CheckLoop returns an error if one of the members is the gateway itself, which listens at l.
@@ -75,7 +75,8 @@ func CheckLoop(l *net.TCPListener, members []*net.SRV) error {
 			return fmt.Errorf("resolve the endpoint %s: %w", address(r), err)
 		}
 		if member.Port == own.Port && (member.IP.Equal(own.IP) || own.IP.IsUnspecified() && member.IP.IsLoopback()) {
-			return fmt.Errorf("the endpoint %s is %w: set --endpoints to the addresses of the members", address(r), ErrLoop)
+			return fmt.Errorf("the endpoint %s is %w: set --endpoints to the addresses of the members",
+				address(r), ErrLoop)
 		}
 	}
 	return nil

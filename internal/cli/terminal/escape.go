@@ -9,11 +9,11 @@ import (
 	"unicode/utf8"
 )
 
-// Escape returns a text as one line that a terminal shows and does not interpret. Control characters, characters that change
-// the direction of text, and bytes that are not UTF-8 become escape sequences. Tabs stay.
+// Escape returns a text as one line that a terminal displays without interpreting it. Control characters, characters
+// that change the direction of text, and invalid UTF-8 become escape sequences. Tabs are kept.
 func Escape(text string) string { return escape(text, false) }
 
-// escape writes characters as JSON does, so that JSON keeps its meaning.
+// escape uses JSON's escape sequences for characters, so that escaped JSON is still valid and means the same.
 func escape(text string, keepLineBreaks bool) string {
 	var b strings.Builder
 	for len(text) > 0 {
@@ -67,8 +67,8 @@ func (e *escaper) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// Raw returns the writer below one of Escaping, for a command's own control sequences and for binary output. It returns any
-// other writer itself.
+// Raw undoes Escaping, so that a command can write its own control sequences or binary output. It returns any other
+// writer unchanged.
 func Raw(w io.Writer) io.Writer {
 	if e, ok := w.(*escaper); ok {
 		return e.w

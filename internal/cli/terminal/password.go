@@ -11,7 +11,8 @@ import (
 	"golang.org/x/term"
 )
 
-// Password asks for a password without showing it. If the input is no terminal, it reads one line and nothing after it.
+// Password prompts for a password without echoing it. If the input is not a terminal, it reads exactly one line and
+// leaves the rest of the input for the command.
 func (t Terminal) Password(ctx context.Context, prompt string) (string, error) {
 	read := t.readLine
 	if f, ok := t.In.(*os.File); ok && t.IsInteractive() {
@@ -43,11 +44,14 @@ func (t Terminal) Password(ctx context.Context, prompt string) (string, error) {
 	}
 }
 
+// readLine reads one byte at a time, so that it consumes nothing after the line break.
 func (t Terminal) readLine() (line []byte, err error) {
-	for b := make([]byte, 1); len(line) < maxAnswerBytes; line = append(line, b[0]) {
+	b := make([]byte, 1)
+	for len(line) < maxAnswerBytes {
 		if _, err := io.ReadFull(t.In, b); err != nil || b[0] == '\n' {
 			return line, err
 		}
+		line = append(line, b[0])
 	}
 	return nil, fmt.Errorf("the first line of the input has more than %d bytes", maxAnswerBytes)
 }

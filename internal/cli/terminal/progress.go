@@ -41,7 +41,10 @@ func ShowProgress(w io.Writer, share func() float64) (ended func()) {
 		show(int(100 * share()))
 		finish()
 	})
-	return func() { stop(); running.Wait() }
+	return func() {
+		stop()
+		running.Wait()
+	}
 }
 
 func progressLines(w io.Writer) (show func(percent int), finish func()) {

@@ -1,5 +1,5 @@
-// Package terminal talks to an operator at a terminal: it asks for a confirmation, shows the progress of long work, and escapes
-// what a terminal would interpret.
+// Package terminal talks to an operator at a terminal: it asks for a confirmation, shows the progress of long work, and
+// escapes what a terminal would interpret.
 //
 // The progress is shown by a goroutine that ends with the work. A question is read by one that may read on until the command ends.
 package terminal

@@ -15,8 +15,9 @@ import (
 )
 
 const (
-	// maxJSONBytes and maxYAMLBytes are the sizes up to which values are compared field by field (bytes). The parser of YAML needs
-	// several hundred bytes of memory for a number.
+	// maxJSONBytes and maxYAMLBytes are the largest values that are compared field by field (bytes). They trade a more
+	// readable difference against memory. The limit for YAML is lower, because its parser needs several hundred bytes
+	// for each number.
 	maxJSONBytes = 2 << 20
 	maxYAMLBytes = 256 << 10
 	// maxDepth is how deep the objects and lists of such a value may be nested.
@@ -26,11 +27,13 @@ const (
 // anchorOrAlias matches what may be an anchor or an alias of YAML.
 var anchorOrAlias = regexp.MustCompile(`[&*][\w-]+`)
 
-// parse decodes JSON or YAML within the limits. A value that is only a text or a number has no fields and is not decoded.
+// parse decodes a JSON or YAML value. ok is false if the value is invalid, exceeds a limit, or is a plain string or
+// number, which has no fields to compare.
 func parse(value []byte) (decoded any, ok bool) {
 	if len(value) <= maxYAMLBytes && !hasAlias(value) {
 		var err error
-		if value, err = yaml.YAMLToJSONStrict(value); err != nil {
+		value, err = yaml.YAMLToJSONStrict(value)
+		if err != nil {
 			return nil, false
 		}
 	}
@@ -39,14 +42,15 @@ func parse(value []byte) (decoded any, ok bool) {
 	}
 	decoder := json.NewDecoder(bytes.NewReader(value))
 	decoder.UseNumber() // large numbers keep their digits
-	if decoder.Decode(&decoded) != nil {
+	if err := decoder.Decode(&decoded); err != nil {
 		return nil, false
 	}
 	levels := depth(decoded)
 	return decoded, levels > 0 && levels <= maxDepth
 }
 
-// hasAlias reports whether a text may have an alias of YAML, with which a few bytes stand for gigabytes.
+// hasAlias reports whether a text may contain a YAML alias. Such a text is not parsed as YAML, because aliases can
+// expand a few bytes into gigabytes.
 func hasAlias(text []byte) bool {
 	anchors := map[string]bool{}
 	for _, name := range anchorOrAlias.FindAll(text, -1) {
@@ -91,16 +95,14 @@ func (d *difference) fields(path string, before, after any) {
 			return
 		}
 	}
-	if !reflect.DeepEqual(before, after) && !d.full() {
-		d.add(path + ": " + encode(before) + " → " + encode(after))
+	if !reflect.DeepEqual(before, after) {
+		d.addFunc(func() string { return path + ": " + encode(before) + " → " + encode(after) })
 	}
 }
 
 // field adds a field that only one of the values has.
 func (d *difference) field(sign, path string, value any) {
-	if !d.full() {
-		d.add(sign + path + ": " + encode(value))
-	}
+	d.addFunc(func() string { return sign + path + ": " + encode(value) })
 }
 
 func (d *difference) members(path string, before, after map[string]any) {
@@ -121,15 +123,16 @@ func (d *difference) members(path string, before, after map[string]any) {
 	}
 }
 
-// items compares lists. Items that are the same at the beginning and at the end are skipped, so that one more item in the middle
-// is one difference.
+// items compares lists. Items that are the same at the beginning and at the end are skipped, so that one more item in
+// the middle is one difference.
 func (d *difference) items(path string, before, after []any) {
 	start := 0
 	for start < min(len(before), len(after)) && reflect.DeepEqual(before[start], after[start]) {
 		start++
 	}
 	end := 0
-	for end < min(len(before), len(after))-start && reflect.DeepEqual(before[len(before)-1-end], after[len(after)-1-end]) {
+	for end < min(len(before), len(after))-start &&
+		reflect.DeepEqual(before[len(before)-1-end], after[len(after)-1-end]) {
 		end++
 	}
 	old, value := before[start:len(before)-end], after[start:len(after)-end]
@@ -152,7 +155,7 @@ func encode(value any) string {
 	encoder := json.NewEncoder(&b)
 	encoder.SetEscapeHTML(false)
 	if err := encoder.Encode(value); err != nil {
-		return fmt.Sprint(value) // what parse returns can be encoded
+		return fmt.Sprint(value) // not expected: the value came from a decoder
 	}
 	return strings.TrimSuffix(b.String(), "\n")
 }

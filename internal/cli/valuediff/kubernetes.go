@@ -6,7 +6,8 @@ import (
 	"github.com/keelson-db/keelson/internal/base/kubeobject"
 )
 
-// decodeObject returns the Kubernetes object in a value, or nil. Secrets stay encoded, so that no command prints them in passing.
+// decodeObject returns the Kubernetes object in a value, or nil. It never decodes a Secret, so that no command reveals
+// one by accident.
 func decodeObject(value []byte) map[string]any {
 	if len(value) > maxJSONBytes {
 		return nil
@@ -28,13 +29,13 @@ func Readable(value []byte) []byte {
 	return value
 }
 
-// objects adds the difference between Kubernetes objects, and reports whether it has found one.
-func (d *difference) objects(before, after []byte) bool {
+// objects adds the difference between two Kubernetes objects, or all fields of a new one. It adds nothing for other
+// values.
+func (d *difference) objects(before, after []byte) {
 	old, object := decodeObject(before), decodeObject(after)
 	if object != nil && (old != nil || before == nil) {
 		d.members("", withoutNil(old), object)
 	}
-	return len(d.lines) > 0
 }
 
 func withoutNil(object map[string]any) map[string]any {

@@ -1,8 +1,9 @@
-// Package valuediff says for people how two values differ: JSON, YAML and Kubernetes objects by field, other text line by line, and binary
-// values by their length. No line has a character that a terminal interprets.
+// Package valuediff describes for people how two values differ: JSON, YAML and Kubernetes objects field by field, other
+// text line by line, and binary values by their length. The lines that it returns are escaped for a terminal.
 //
-// Goroutines: none. Limits: maxLines and maxLineRunes for what is returned. Time and memory are linear in the size of the values:
-// beyond maxJSONBytes, maxYAMLBytes or maxDepth they are compared line by line, and beyond maxComparedLines not at all.
+// Goroutines: none. Limits: maxLines and maxLineRunes for what is returned. Time and memory are linear in the size of
+// the values: beyond maxJSONBytes, maxYAMLBytes or maxDepth they are compared line by line, and beyond maxComparedLines
+// not at all.
 package valuediff
 
 import (
@@ -26,8 +27,8 @@ const (
 	maxComparedLines = 100_000
 )
 
-// Lines returns the difference between two values. nil stands for a value that does not exist. Without a difference there are
-// no lines.
+// Lines returns the difference between two values, or no lines if they are equal. nil stands for a value that does not
+// exist.
 func Lines(before, after []byte) []string {
 	var d difference
 	d.values(before, after)
@@ -43,19 +44,18 @@ type difference struct {
 	more  int
 }
 
-// full counts a line and returns true if there is no room for it.
-func (d *difference) full() bool {
-	if len(d.lines) < maxLines {
-		return false
-	}
-	d.more++
-	return true
+func (d *difference) add(line string) {
+	d.addFunc(func() string { return line })
 }
 
-func (d *difference) add(line string) {
-	if !d.full() {
-		d.lines = append(d.lines, terminal.Escape(shorten(line)))
+// addFunc adds the line that format returns. If there is no room for it, the line is only counted and format is not
+// called, which saves encoding fields that are never shown.
+func (d *difference) addFunc(format func() string) {
+	if len(d.lines) >= maxLines {
+		d.more++
+		return
 	}
+	d.lines = append(d.lines, terminal.Escape(shorten(format())))
 }
 
 // addLines adds each line of a text after a sign.
@@ -66,9 +66,14 @@ func (d *difference) addLines(sign, text string) {
 }
 
 func (d *difference) values(before, after []byte) {
+	if (before == nil) == (after == nil) && bytes.Equal(before, after) {
+		return
+	}
+	d.objects(before, after)
+	if len(d.lines) > 0 {
+		return
+	}
 	switch {
-	case before == nil && after == nil, before != nil && after != nil && bytes.Equal(before, after):
-	case d.objects(before, after):
 	case !isText(before) || !isText(after):
 		d.add(describe(before) + " → " + describe(after))
 	case before == nil:
@@ -84,7 +89,8 @@ func (d *difference) texts(before, after []byte) {
 	first, ok := parse(before)
 	if ok {
 		if second, ok := parse(after); ok {
-			if d.fields("", first, second); len(d.lines) > 0 {
+			d.fields("", first, second)
+			if len(d.lines) > 0 {
 				return
 			}
 			// Only the format or the comments differ.
@@ -108,7 +114,9 @@ func (d *difference) texts(before, after []byte) {
 
 // isText reports whether a value is UTF-8 without the control characters of ASCII, except for white space.
 func isText(value []byte) bool {
-	return utf8.Valid(value) && !bytes.ContainsFunc(value, func(r rune) bool { return r < ' ' && r != '\n' && r != '\t' && r != '\r' || r == 0x7f })
+	return utf8.Valid(value) && !bytes.ContainsFunc(value, func(r rune) bool {
+		return r < ' ' && r != '\n' && r != '\t' && r != '\r' || r == 0x7f
+	})
 }
 
 func isLine(value []byte) bool { return !bytes.ContainsAny(value, "\r\n") }
@@ -130,7 +138,8 @@ func describe(value []byte) string {
 func shorten(line string) string {
 	runes := 0
 	for at := range line {
-		if runes++; runes > maxLineRunes {
+		runes++
+		if runes > maxLineRunes {
 			return line[:at] + "…"
 		}
 	}
