@@ -21,30 +21,35 @@ import (
 	"github.com/keelson-db/keelson/internal/storage/blob"
 )
 
-// backupTarget is a moment in a continuous backup.
+// backupTarget is the moment in a continuous backup that the flags select, with what has been found out about it.
 type backupTarget struct {
 	url, cluster, at, before string
 	revision                 int64
-	workDir                  string // for temporary directories; "" is that of the system
+	workDir                  string // parent of temporary directories; "" means the system's default
 
 	store   blob.Store
 	target  backup.Target
-	change  backup.Change // that before names, once it is found
+	change  backup.Change // the change that --before names, once it has been found
 	reached backup.Reached
 
 	stderr io.Writer
-	warned bool // that the backup ends before the target
+	warned bool // warnOfEnd has printed its warning
 }
 
 func (b *backupTarget) flags(c *cobra.Command) {
 	f := c.Flags()
-	f.StringVar(&b.url, "from", "", "restore from the continuous backup at this URL, as --backup of the server names it")
-	f.StringVar(&b.at, "at", "", "with --from: restore the state at this time, such as '2026-12-17 03:12:05' or 2026-12-17T02:12:05Z (default the newest)")
+	f.StringVar(&b.url, "from", "",
+		"restore from the continuous backup at this URL, as --backup of the server names it")
+	f.StringVar(&b.at, "at", "", "with --from: restore the state at this time, "+
+		"such as '2026-12-17 03:12:05' or 2026-12-17T02:12:05Z (default the newest)")
 	cmdline.RevisionVar(f, &b.revision, "revision", "with --from: restore the state at this revision")
 	cmdline.EncryptionKeyFlag(f)
-	f.StringVar(&b.before, "before", "", "with --from: restore the state before the last change of a key, such as 'delete of /app/*' or 'put of /app/config'; with --at or --revision the last one up to then")
-	f.StringVar(&b.workDir, "work-dir", "", "with --from: directory for temporary files, which need as much space as the whole state (default that of the system)")
-	f.StringVar(&b.cluster, "cluster", "", "with --from: the cluster, as \"keelson backup list\" names it, if there are several")
+	f.StringVar(&b.before, "before", "", "with --from: restore the state before the last change of a key, "+
+		"such as 'delete of /app/*' or 'put of /app/config'; with --at or --revision the last one up to then")
+	f.StringVar(&b.workDir, "work-dir", "", "with --from: directory for temporary files, "+
+		"which need as much space as the whole state (default that of the system)")
+	f.StringVar(&b.cluster, "cluster", "",
+		"with --from: the cluster, as \"keelson backup list\" names it, if there are several")
 }
 
 // given reports whether one of the flags is given.
@@ -52,13 +57,14 @@ func (b *backupTarget) given(c *cobra.Command) bool {
 	return slices.ContainsFunc([]string{"from", "at", "before", "revision", "cluster"}, c.Flags().Changed)
 }
 
-// fixed reports whether the flags name the same moment whenever the command runs. --before alone names another one after each
-// change, and a restore of keys changes them too; --at 10m moves with the clock.
+// fixed reports whether --before would find the same change if the command were repeated; without --before it is true.
+// A restore of keys changes those keys itself, so the search needs an end that does not move: --revision, or an
+// absolute time in --at.
 func (b *backupTarget) fixed() bool {
 	return b.revision != 0 || b.before == "" || b.at != "" && !units.IsRelative(b.at)
 }
 
-// again says how to repeat a restore of keys.
+// again returns the advice on how to repeat a restore of keys so that it reaches the same moment.
 func (b *backupTarget) again() string {
 	if b.before == "" && b.at != "" && units.IsRelative(b.at) {
 		return fmt.Sprintf("run the command again with --at %s", cmdline.FormatTime(b.target.Time))
@@ -73,7 +79,8 @@ func (b *backupTarget) again() string {
 func (b *backupTarget) parse(c *cobra.Command) error {
 	switch {
 	case b.url == "":
-		return cmdline.UsageErrorf("--at, --before, --revision and --cluster need --from, the URL of a continuous backup")
+		return cmdline.UsageErrorf("--at, --before, --revision and --cluster need --from, " +
+			"the URL of a continuous backup")
 	case b.at != "" && b.revision != 0:
 		return cmdline.UsageErrorf("--at and --revision both name a moment: use one of them")
 	case b.revision <= 0 && c.Flags().Changed("revision"):
@@ -87,7 +94,8 @@ func (b *backupTarget) parse(c *cobra.Command) error {
 	b.target.Revision, b.stderr = mvcc.Rev(b.revision), c.ErrOrStderr()
 	if b.at != "" {
 		var err error
-		if b.target.Time, err = units.TimeThrough(b.at, time.Now()); err != nil {
+		b.target.Time, err = units.TimeThrough(b.at, time.Now())
+		if err != nil {
 			return cmdline.UsageErrorf("--at %w", err)
 		}
 		cmdline.EchoTime(c, b.at, b.target.Time)
@@ -96,14 +104,15 @@ func (b *backupTarget) parse(c *cobra.Command) error {
 	if err != nil {
 		return err
 	}
-	if b.store, err = blob.Parse(b.url, keys); err != nil {
+	b.store, err = blob.Parse(b.url, keys)
+	if err != nil {
 		return cmdline.UsageErrorf("--from: %w", err)
 	}
 	return nil
 }
 
-// catalog returns the backup of the cluster. If the target is a time that has just passed, it waits for the cluster to confirm
-// that nothing was written up to then.
+// catalog returns the backup of the cluster. If the target is a time that has just passed, it waits for the cluster to
+// confirm that nothing was written up to then.
 func (b *backupTarget) catalog(ctx context.Context) (*backup.Catalog, error) {
 	for {
 		c, err := b.findCatalog(ctx)
@@ -120,10 +129,12 @@ func (b *backupTarget) catalog(ctx context.Context) (*backup.Catalog, error) {
 	}
 }
 
-// warnOfEnd says once that the backup ends shortly before the target. If it ends earlier, the restore fails.
+// warnOfEnd warns, once, if the backup ends at most backup.MaxLag before the target time. A larger gap gets no warning,
+// because the restore then fails.
 func (b *backupTarget) warnOfEnd(until time.Time) {
 	if at := b.target.Time; !b.warned && at.After(until) && !at.After(until.Add(backup.MaxLag)) {
-		fmt.Fprintf(b.stderr, "Warning: the backup ends at %s, %v before the time of --at. If anything was written in between, it is not restored.\n",
+		fmt.Fprintf(b.stderr, "Warning: the backup ends at %s, %v before the time of --at. "+
+			"If anything was written in between, it is not restored.\n",
 			until.Local().Format("2006-01-02 15:04:05.000"), at.Sub(until).Round(time.Millisecond))
 		b.warned = true
 	}
@@ -145,22 +156,29 @@ func (b *backupTarget) findCatalog(ctx context.Context) (*backup.Catalog, error)
 	}
 	switch {
 	case b.cluster != "" && len(all) > 0:
-		return nil, fmt.Errorf("%s has no backup of the cluster %s, only of %s", b.store, b.cluster, strings.Join(ids, ", "))
+		return nil, fmt.Errorf("%s has no backup of the cluster %s, only of %s",
+			b.store, b.cluster, strings.Join(ids, ", "))
 	case len(all) == 0:
-		return nil, fmt.Errorf("%w in %s: a cluster writes one there if its members are started with --backup=%s", backup.ErrNoBackup, b.store, b.url)
+		return nil, fmt.Errorf("%w in %s: a cluster writes one there if its members are started with --backup=%s",
+			backup.ErrNoBackup, b.store, b.url)
 	}
 	c := backup.ChooseLife(all, b.target)
 	if c == nil {
-		return nil, fmt.Errorf("%s has %d backups, of several clusters or of one that was founded again or went back: choose one with --cluster, of %s; \"keelson backup list %s\" shows their times", b.store, len(all), strings.Join(ids, ", "), b.url)
+		return nil, fmt.Errorf("%s has %d backups, of several clusters or of one that was founded again "+
+			"or went back: choose one with --cluster, of %s; \"keelson backup list %s\" shows their times",
+			b.store, len(all), strings.Join(ids, ", "), b.url)
 	}
 	if len(all) > 1 {
-		b.cluster = c.String() // --before replaces the time that has selected it
+		// Remember the choice, because --before later replaces the target time on which it was based.
+		b.cluster = c.String()
 	}
 	return c, nil
 }
 
 // restore creates the data directory of a member of the new cluster f.
-func (b *backupTarget) restore(ctx context.Context, o etcdimport.Options, f state.InitialState, bumpRevision int64) (done etcdimport.RestoreResult, err error) {
+func (b *backupTarget) restore(
+	ctx context.Context, o etcdimport.Options, f state.InitialState, bumpRevision int64,
+) (done etcdimport.RestoreResult, err error) {
 	began := time.Now()
 	c, err := b.catalog(ctx)
 	if err != nil {
@@ -169,12 +187,17 @@ func (b *backupTarget) restore(ctx context.Context, o etcdimport.Options, f stat
 	var r backup.Reached
 	err = o.CreateDataDir(func() error {
 		r, err = c.Restore(ctx, b.store, b.target, backup.RestoreOptions{
-			FS: o.FS, StateDir: o.Dir().StateDir(), LogDir: o.Dir().LogDir(), Founder: f, BumpRevision: bumpRevision, Progress: o.Progress, Logger: o.Log,
+			FS: o.FS, StateDir: o.Dir().StateDir(), LogDir: o.Dir().LogDir(), Founder: f, BumpRevision: bumpRevision,
+			Progress: o.Progress, Logger: o.Log,
 		})
 		return err
 	})
 	b.reached = r
-	return etcdimport.RestoreResult{Revision: int64(r.Revision) + bumpRevision, Bytes: r.Bytes, Took: time.Since(began)}, err
+	return etcdimport.RestoreResult{
+		Revision: int64(r.Revision) + bumpRevision,
+		Bytes:    r.Bytes,
+		Took:     time.Since(began),
+	}, err
 }
 
 // backupCommand returns the commands for continuous backups.
@@ -182,7 +205,8 @@ func backupCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "backup",
 		Short: "Show, verify and prune continuous backups",
-		Long: "A server that is started with --backup=URL backs its cluster up all the time. \"keelson restore --from URL\"\n" +
+		Long: "A server that is started with --backup=URL backs its cluster up all the time. " +
+			"\"keelson restore --from URL\"\n" +
 			"restores it to any moment.",
 		Args: cmdline.RejectUnknownCommand,
 		RunE: func(c *cobra.Command, _ []string) error { return c.Help() },
@@ -197,8 +221,10 @@ func backupListCommand() *cobra.Command {
 		Use:     "list URL",
 		Aliases: []string{"ls"},
 		Short:   "Print the periods that can be restored",
-		Long: "Print the periods that can be restored, and the gaps that missing objects leave, or damaged ones that \"keelson backup\n" +
-			"verify\" or the cluster has found. With --encryption-key, print only what can be restored with these keys.",
+		Long: "Print the periods that can be restored, and the gaps that missing objects leave, " +
+			"or damaged ones that \"keelson backup\n" +
+			"verify\" or the cluster has found. " +
+			"With --encryption-key, print only what can be restored with these keys.",
 		Example: "  keelson backup list file:///var/backups/keelson",
 		Args:    cmdline.ArgumentCount(1, 1),
 	}
@@ -215,11 +241,16 @@ func backupListCommand() *cobra.Command {
 		if err == nil && len(all) == 0 {
 			err = fmt.Errorf("%w in %s", backup.ErrNoBackup, store)
 		}
-		for i := 0; err == nil && keys != nil && i < len(all); i++ {
-			all[i], err = all[i].Readable(c.Context(), store)
-		}
 		if err != nil {
 			return err
+		}
+		if keys != nil {
+			for i, catalog := range all {
+				all[i], err = catalog.Readable(c.Context(), store)
+				if err != nil {
+					return err
+				}
+			}
 		}
 		return printBackups(out, all)
 	})
@@ -239,9 +270,11 @@ func printBackups(p *cmdline.Printer, all []*backup.Catalog) error {
 		}
 		for i := 0; i < len(spans); i++ {
 			s, moments := spans[i], 1
-			// Moments that a retention rule has kept follow one another in one line.
+			// A retention rule leaves a series of single moments. They are summarized in one line.
 			for ; s.From.Equal(spans[i].To) && i+1 < len(spans) && spans[i+1].From.Equal(spans[i+1].To); i++ {
-				s.To, s.Bytes, moments = spans[i+1].To, s.Bytes+spans[i+1].Bytes, moments+1
+				s.To = spans[i+1].To
+				s.Bytes += spans[i+1].Bytes
+				moments++
 			}
 			what := "every moment"
 			switch {
@@ -250,7 +283,8 @@ func printBackups(p *cmdline.Printer, all []*backup.Catalog) error {
 			case s.From.Equal(s.To):
 				what = "1 moment"
 			}
-			fmt.Fprintf(t, "%s\t%s\t%s\t%s\t%s\n", c, s.From.Local().Format(time.DateTime), s.To.Local().Format(time.DateTime), what, cmdline.HumanBytes(s.Bytes))
+			fmt.Fprintf(t, "%s\t%s\t%s\t%s\t%s\n", c, s.From.Local().Format(time.DateTime),
+				s.To.Local().Format(time.DateTime), what, cmdline.HumanBytes(s.Bytes))
 		}
 	}
 	err := t.Flush()
@@ -262,7 +296,7 @@ func printBackups(p *cmdline.Printer, all []*backup.Catalog) error {
 	return errors.Join(err, p.Text(b.String()))
 }
 
-// backupWarnings says what a backup should have and a restore cannot reach.
+// backupWarnings describes the parts of a backup that cannot be restored: damaged objects, missing keys and gaps.
 func backupWarnings(c *backup.Catalog) (all []string) {
 	for _, name := range c.Damaged() {
 		all = append(all, name+" is damaged")
@@ -284,13 +318,18 @@ type jsonPeriod struct {
 	From    string `json:"from"`
 	To      string `json:"to"`
 	Bytes   int64  `json:"bytes"`
-	// Warnings are those of the whole backup; only its last period has them.
+	// Warnings apply to the whole backup, and are attached to its last period.
 	Warnings []string `json:"warnings,omitempty"`
 }
 
 func jsonPeriods(c *backup.Catalog) (out []jsonPeriod) {
 	for _, s := range c.Spans() {
-		out = append(out, jsonPeriod{Cluster: c.String(), From: cmdline.FormatTime(s.From), To: cmdline.FormatTime(s.To), Bytes: s.Bytes})
+		out = append(out, jsonPeriod{
+			Cluster: c.String(),
+			From:    cmdline.FormatTime(s.From),
+			To:      cmdline.FormatTime(s.To),
+			Bytes:   s.Bytes,
+		})
 	}
 	if len(out) > 0 {
 		out[len(out)-1].Warnings = backupWarnings(c)

@@ -29,7 +29,8 @@ func backupNowCommand() *cobra.Command {
 		Long: "Wait until everything that was written before this command is in all stores of the cluster's continuous backup,\n" +
 			"for example before a dangerous change. With a file, save a copy of the state into it instead, as \"etcdctl snapshot\n" +
 			"save\" does; \"keelson restore FILE\" restores it. Neither stops or slows the cluster.\n\n" +
-			"The copy comes from a read replica that keeps up, unless --endpoints names a single member. If no member can confirm\n" +
+			"The copy comes from a read replica that keeps up, unless --endpoints names a single member. " +
+			"If no member can confirm\n" +
 			"that it has all acknowledged writes, the file is saved and the command fails.",
 		Example: "  keelson backup now\n" +
 			"  keelson backup now before-upgrade.db",
@@ -50,7 +51,8 @@ func backupNowCommand() *cobra.Command {
 // useOneEndpoint makes all requests go to the first endpoint that answers.
 func useOneEndpoint(ctx context.Context, x *cmdline.Connection) (err error) {
 	for _, endpoint := range x.Endpoints {
-		if _, err = x.StatusOf(ctx, endpoint); err == nil {
+		_, err = x.StatusOf(ctx, endpoint)
+		if err == nil {
 			x.Endpoints = []string{endpoint}
 			x.Client.SetEndpoints(endpoint)
 			return nil
@@ -75,25 +77,29 @@ func awaitBackup(ctx context.Context, x *cmdline.Connection, wait time.Duration)
 		}
 		stores := keelsonpb.BackupsOf((*pb.StatusResponse)(status))
 		if len(stores) == 0 {
-			return fmt.Errorf("%s writes no continuous backup: start all members with --backup=URL, or save a copy with \"keelson backup now FILE\"", x.Endpoints[0])
+			return fmt.Errorf("%s writes no continuous backup: "+
+				"start all members with --backup=URL, or save a copy with \"keelson backup now FILE\"", x.Endpoints[0])
 		}
 		var behind *keelsonpb.BackupStatus
 		for _, b := range stores {
 			seen := time.Duration(b.SeenMs) * time.Millisecond
-			if b.StoredIndex < target || b.Problem != "" || seen >= time.Since(began) { // objects may have been removed since
+			// The member must have checked the store since this command began, as objects may have been removed.
+			if b.StoredIndex < target || b.Problem != "" || seen >= time.Since(began) {
 				behind = b
 			}
 		}
 		if behind == nil {
-			return x.Out.Result(fmt.Sprintf("Everything that was written before %s is in the backup.", began.Format(time.DateTime)),
-				struct {
-					Until   string       `json:"until"`
-					Backups []JSONBackup `json:"backups"`
-				}{cmdline.FormatTime(began), JSONBackups(stores)})
+			text := fmt.Sprintf("Everything that was written before %s is in the backup.", began.Format(time.DateTime))
+			return x.Out.Result(text, struct {
+				Until   string       `json:"until"`
+				Backups []JSONBackup `json:"backups"`
+			}{cmdline.FormatTime(began), JSONBackups(stores)})
 		}
 		if time.Since(began) > wait {
-			const advice = `"keelson doctor" says why. The first copy of a large store takes minutes: --wait sets a longer limit`
-			return fmt.Errorf("the continuous backup in %s still lacks something after %v: %s", behind.Store, wait, cmp.Or(behind.Problem, advice))
+			const advice = `"keelson doctor" says why. The first copy of a large store takes minutes: ` +
+				"--wait sets a longer limit"
+			return fmt.Errorf("the continuous backup in %s still lacks something after %v: %s",
+				behind.Store, wait, cmp.Or(behind.Problem, advice))
 		}
 		if !ctxtime.Sleep(ctx, backupPollInterval) {
 			return context.Cause(ctx)

@@ -51,7 +51,8 @@ func backupPruneCommand() *cobra.Command {
 func (p *pruner) run(c *cobra.Command, out *cmdline.Printer) error {
 	switch {
 	case p.all == (p.retention != ""):
-		return cmdline.UsageErrorf("use either --retention, to keep a part, or --all, to remove the whole backup of a cluster")
+		return cmdline.UsageErrorf("use either --retention, to keep a part, " +
+			"or --all, to remove the whole backup of a cluster")
 	case p.all && p.cluster == "":
 		return cmdline.UsageErrorf("--all needs --cluster, with a name that \"keelson backup list %s\" shows", p.url)
 	}
@@ -76,7 +77,8 @@ func (p *pruner) run(c *cobra.Command, out *cmdline.Printer) error {
 	for _, o := range objects {
 		done.Bytes += o.Size
 	}
-	what := fmt.Sprintf("%d objects with %s of the backup of cluster %s", done.Objects, cmdline.HumanBytes(done.Bytes), done.Cluster)
+	what := fmt.Sprintf("%d objects with %s of the backup of cluster %s",
+		done.Objects, cmdline.HumanBytes(done.Bytes), done.Cluster)
 	warning := ""
 	if spans := catalog.Spans(); p.all && len(spans) > 0 {
 		last := spans[len(spans)-1].To

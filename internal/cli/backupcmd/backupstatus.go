@@ -11,7 +11,8 @@ import (
 // DescribeBackup describes what a member knows about a store of the continuous backup.
 func DescribeBackup(b *keelsonpb.BackupStatus) string {
 	text := b.Store + ": "
-	switch lag := time.Duration(b.LagMs) * time.Millisecond; {
+	lag := time.Duration(b.LagMs) * time.Millisecond
+	switch {
 	case b.Current():
 		text += "up to date"
 	case b.StoredIndex == 0 && b.UpToDate != nil:
@@ -33,7 +34,8 @@ func DescribeBackup(b *keelsonpb.BackupStatus) string {
 		text += "; older moments cannot be restored: " + b.MissingKey
 	}
 	if to := time.UnixMilli(b.GapToMs); time.Since(to) < doctor.RecentGap {
-		text += "; nothing from " + time.UnixMilli(b.GapFromMs).Format(time.DateTime) + " to " + to.Format(time.DateTime) + " can be restored"
+		text += "; nothing from " + time.UnixMilli(b.GapFromMs).Format(time.DateTime) + " to " +
+			to.Format(time.DateTime) + " can be restored"
 	}
 	if b.Unproven != "" {
 		text += "; the last check failed: " + b.Unproven

@@ -19,7 +19,8 @@ func backupVerifyCommand() *cobra.Command {
 		Long: "Read all objects of a continuous backup, or with --at or --revision those that lead there, verify their checksums,\n" +
 			"restore the state into a temporary directory, and compare it with the hashes that the members had reported. The\n" +
 			"exit code is 1 if objects are damaged or the newest state cannot be restored. An older period that cannot be\n" +
-			"restored is a warning: nothing can bring it back, and the backup is complete after it. Damaged objects are\n" +
+			"restored is a warning: nothing can bring it back, and the backup is complete after it. " +
+			"Damaged objects are\n" +
 			"marked in the store, so that \"keelson backup list\" shows the gap and the cluster stores a replacement.",
 		Example: "  keelson backup verify file:///var/backups/keelson\n" +
 			"  keelson backup verify file:///var/backups/keelson --at '2026-12-17 03:12:05' -o json",
@@ -66,14 +67,16 @@ func (b *backupTarget) verify(c *cobra.Command, out *cmdline.Printer) error {
 	err := b.inScratch(c, out, func(catalog *backup.Catalog, o backup.PastOptions) (err error) {
 		v.Cluster = catalog.String()
 		if b.target == (backup.Target{}) {
-			if v.Objects, err = catalog.ReadAll(c.Context(), b.store, o.Progress); backup.IsBroken(err) {
+			v.Objects, err = catalog.ReadAll(c.Context(), b.store, o.Progress)
+			if backup.IsBroken(err) {
 				return fmt.Errorf("%w\nOther moments may be intact: try --at with a time before or after it", err)
 			}
 			if err != nil {
 				return err
 			}
 			// Objects that were marked as damaged may have turned out to be intact.
-			if catalog, err = b.catalog(c.Context()); err != nil {
+			catalog, err = b.catalog(c.Context())
+			if err != nil {
 				return err
 			}
 			for _, g := range catalog.Gaps() {
@@ -91,7 +94,8 @@ func (b *backupTarget) verify(c *cobra.Command, out *cmdline.Printer) error {
 		return err
 	}
 	age := time.Since(r.Time)
-	v.Revision, v.LastWrite, v.AgeSeconds, v.Keys = int64(r.Revision), cmdline.FormatTime(r.Time), age.Seconds(), r.Keys
+	v.Revision, v.Keys = int64(r.Revision), r.Keys
+	v.LastWrite, v.AgeSeconds = cmdline.FormatTime(r.Time), age.Seconds()
 	v.Hash, v.Compact, v.Members = r.Hash.Hash, int64(r.Hash.Compact), r.Members
 	text := fmt.Sprintf("The backup of cluster %s restores revision %d%s %v ago, with %d keys and the hash %d.",
 		v.Cluster, v.Revision, cmdline.WrittenAt(r.Time), age.Truncate(time.Second), v.Keys, v.Hash)

@@ -1,5 +1,6 @@
-// Package backupcmd has the commands that keep and bring back earlier states: backup, restore and new-timeline. An
-// import creates its member with the same Restorer.
+// Package backupcmd has the commands that save and restore earlier states: backup, restore and new-timeline. Package
+// migratecmd uses its Restorer to create the member of an import.
 //
-// Only the display of progress has a goroutine of its own.
+// Goroutines: one displays the progress, and findReplica starts one for each address of a read replica and waits for
+// them.
 package backupcmd

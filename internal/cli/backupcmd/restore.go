@@ -85,7 +85,8 @@ func RestoreCommand(server string) *cobra.Command {
 		case *compacted != (r.bumpRevision > 0):
 			return cmdline.UsageErrorf("--bump-revision and --mark-compacted must be used together")
 		case r.bumpRevision > math.MaxInt64/2:
-			return cmdline.UsageErrorf("--bump-revision %d is too large: the highest revision is %d", r.bumpRevision, int64(math.MaxInt64))
+			return cmdline.UsageErrorf("--bump-revision %d is too large: the highest revision is %d",
+				r.bumpRevision, int64(math.MaxInt64))
 		}
 		out, err := cmdline.PrinterFor(c, keys.Format)
 		if err != nil {
@@ -119,7 +120,8 @@ func (r *Restorer) chooseSource(c *cobra.Command, args []string, from *backupTar
 	case len(args) == 1 && (from.given(c) || preview || c.Flags().Changed("prefix")):
 		return cmdline.UsageErrorf("restore either a file or, with --from, a continuous backup")
 	case len(args) == 1 && isDirectory(args[0]):
-		return cmdline.UsageErrorf("%s is a directory, and not a snapshot file; if it holds a continuous backup, restore it with --from file://PATH", args[0])
+		return cmdline.UsageErrorf("%s is a directory, and not a snapshot file; "+
+			"if it holds a continuous backup, restore it with --from file://PATH", args[0])
 	case len(args) == 1:
 		r.File = args[0]
 		return nil
@@ -144,7 +146,8 @@ func (r *Restorer) flags(c *cobra.Command, server string) {
 	f.String("initial-cluster", "", "all members of the new cluster, as NAME=URL,... (default only this member)")
 	f.String("initial-cluster-token", "etcd-cluster", "token that is hashed into the cluster ID and the member IDs; must be the same on all members")
 	f.String("initial-advertise-peer-urls", "http://localhost:2380", "URLs at which the other members reach this member, separated by commas")
-	f.BoolVar(&r.SkipHashCheck, "skip-hash-check", false, "accept a file without a valid checksum, such as a copy of etcd's member/snap/db")
+	f.BoolVar(&r.SkipHashCheck, "skip-hash-check", false,
+		"accept a file without a valid checksum, such as a copy of etcd's member/snap/db")
 	f.Bool("encrypt-data", false, "encrypt the data directory with --encryption-key")
 	f.Uint64Var(&r.bumpRevision, "bump-revision", 0, "add this number to the newest revision, so that clients never see revisions go back; needs --mark-compacted")
 }
@@ -160,15 +163,18 @@ func serverConfig(f *pflag.FlagSet, binary string) (*config.Config, error) {
 	return config.Parse(args, nil, binary)
 }
 
-// ChooseTarget creates the configuration of the member whose data directory is created. The caller must call done afterwards.
+// ChooseTarget creates the configuration of the member whose data directory is created. The caller must call done
+// afterwards.
 func (r *Restorer) ChooseTarget(c *cobra.Command, server string) (done func() error, err error) {
 	if r.datastore.url == "" {
-		if r.Member, err = serverConfig(c.Flags(), server); err != nil {
+		r.Member, err = serverConfig(c.Flags(), server)
+		if err != nil {
 			return nil, cmdline.UsageErrorf("%w", err)
 		}
 		return func() error { return nil }, nil
 	}
-	if r.Member, err = r.datastore.open(c); err != nil {
+	r.Member, err = r.datastore.open(c)
+	if err != nil {
 		return nil, err
 	}
 	return func() error { return r.datastore.close(r.Member) }, nil
@@ -178,8 +184,9 @@ func (r *Restorer) ChooseTarget(c *cobra.Command, server string) (done func() er
 func (r *Restorer) Run(c *cobra.Command, out *cmdline.Printer) error {
 	if r.backup != nil {
 		// Before the backup is read, which may take minutes.
-		if o := r.Options(); o.CheckEmpty() != nil {
-			return fmt.Errorf("restore into %s: %w", o.DataDir, o.CheckEmpty())
+		o := r.Options()
+		if err := o.CheckEmpty(); err != nil {
+			return fmt.Errorf("restore into %s: %w", o.DataDir, err)
 		}
 		if err := r.backup.resolve(c, out); err != nil {
 			return err
@@ -223,18 +230,28 @@ func (r *Restorer) print(out *cmdline.Printer, plan bootstrap.Plan, done etcdimp
 	if r.backup != nil {
 		until = r.backup.reached.Time
 	}
-	facts := restored{Revision: done.Revision, Seconds: done.Took.Seconds(), Until: cmdline.FormatTime(until), Before: r.backup.changeEntry()}
-	text, took := fmt.Sprintf("Restored revision %d%s into %s", done.Revision, cmdline.WrittenAt(until), r.target()), done.Took.Round(time.Millisecond)
-	if facts.Quotas = done.Quotas; done.Quotas > 0 {
+	facts := restored{
+		Revision: done.Revision,
+		Seconds:  done.Took.Seconds(),
+		Until:    cmdline.FormatTime(until),
+		Quotas:   done.Quotas,
+		Before:   r.backup.changeEntry(),
+	}
+	took := done.Took.Round(time.Millisecond)
+	text := fmt.Sprintf("Restored revision %d%s into %s", done.Revision, cmdline.WrittenAt(until), r.target())
+	if done.Quotas > 0 {
 		text = fmt.Sprintf("Quotas restored: %d.\n%s", done.Quotas, text)
 	}
 	if r.datastore.log != nil {
 		facts.Datastore = r.target()
-		return out.Result(fmt.Sprintf("%s, in %s.\nStart servers above it with: %s", text, took, r.startCommand()), facts)
+		text = fmt.Sprintf("%s, in %s.\nStart servers above it with: %s", text, took, r.startCommand())
+		return out.Result(text, facts)
 	}
 	facts.Dir, facts.Bytes = r.target(), &done.Bytes
-	facts.Cluster, facts.Member, facts.Members = cmdline.Hex(plan.Cluster), cmdline.Hex(uint64(plan.Local)), len(plan.Members)
-	return out.Result(fmt.Sprintf("%s, as member %s of cluster %s, in %s.\nStart a server on it with: %s", text, facts.Member, facts.Cluster, took, r.startCommand()), facts)
+	facts.Cluster, facts.Member = cmdline.Hex(plan.Cluster), cmdline.Hex(uint64(plan.Local))
+	facts.Members = len(plan.Members)
+	return out.Result(fmt.Sprintf("%s, as member %s of cluster %s, in %s.\nStart a server on it with: %s",
+		text, facts.Member, facts.Cluster, took, r.startCommand()), facts)
 }
 
 // target returns the name of what is restored: the data directory or the datastore.
@@ -264,7 +281,9 @@ func (r *Restorer) startCommand() string {
 }
 
 // restore creates the data directory from the snapshot file, and fills the datastore if there is one.
-func (r *Restorer) restore(ctx context.Context, p *etcdimport.Progress) (plan bootstrap.Plan, done etcdimport.RestoreResult, err error) {
+func (r *Restorer) restore(
+	ctx context.Context, p *etcdimport.Progress,
+) (plan bootstrap.Plan, done etcdimport.RestoreResult, err error) {
 	if plan, done, err = r.createDirectory(ctx, p); err == nil && r.datastore.log != nil {
 		o := r.Options()
 		err = r.datastore.fill(ctx, storage.Options{FS: o.FS, Dir: o.Dir().StateDir()})
@@ -273,9 +292,12 @@ func (r *Restorer) restore(ctx context.Context, p *etcdimport.Progress) (plan bo
 }
 
 // createDirectory creates the data directory.
-func (r *Restorer) createDirectory(ctx context.Context, p *etcdimport.Progress) (plan bootstrap.Plan, done etcdimport.RestoreResult, err error) {
+func (r *Restorer) createDirectory(
+	ctx context.Context, p *etcdimport.Progress,
+) (plan bootstrap.Plan, done etcdimport.RestoreResult, err error) {
 	log := slog.New(slog.DiscardHandler)
-	if plan, err = bootstrap.PlanNewCluster(ctx, r.Member, bootstrap.Options{Log: log}); err != nil {
+	plan, err = bootstrap.PlanNewCluster(ctx, r.Member, bootstrap.Options{Log: log})
+	if err != nil {
 		return plan, done, err
 	}
 	o := r.Options()
@@ -285,7 +307,8 @@ func (r *Restorer) createDirectory(ctx context.Context, p *etcdimport.Progress) 
 		return plan, done, err
 	}
 	done, err = etcdimport.Restore(ctx, o, etcdimport.RestoreOptions{
-		File: r.File, SkipHashCheck: r.SkipHashCheck, Cluster: plan.Cluster, Local: plan.Local, Members: plan.Members, BumpRevision: int64(r.bumpRevision), BeforeFinish: r.BeforeFinish,
+		File: r.File, SkipHashCheck: r.SkipHashCheck, Cluster: plan.Cluster, Local: plan.Local, Members: plan.Members,
+		BumpRevision: int64(r.bumpRevision), BeforeFinish: r.BeforeFinish,
 	})
 	return plan, done, err
 }
@@ -293,7 +316,9 @@ func (r *Restorer) createDirectory(ctx context.Context, p *etcdimport.Progress) 
 // Options returns where the state and the raft log are created.
 func (r *Restorer) Options() etcdimport.Options {
 	return etcdimport.Options{
-		FS: envelope.NewFS(vfs.Default, r.Member.EncryptionKeys, r.Member.EncryptData), DataDir: r.Member.DataDir, WALDir: r.Member.WALDir,
-		LogID: rand.Uint64(),
+		FS:      envelope.NewFS(vfs.Default, r.Member.EncryptionKeys, r.Member.EncryptData),
+		DataDir: r.Member.DataDir,
+		WALDir:  r.Member.WALDir,
+		LogID:   rand.Uint64(),
 	}
 }

@@ -26,13 +26,15 @@ type datastoreTarget struct {
 
 // DatastoreFlag adds --datastore.
 func (r *Restorer) DatastoreFlag(c *cobra.Command) {
-	c.Flags().StringVar(&r.datastore.url, "datastore", "", "URL of an empty SQL datastore to fill instead of a data directory, for servers with the same --datastore")
+	c.Flags().StringVar(&r.datastore.url, "datastore", "",
+		"URL of an empty SQL datastore to fill instead of a data directory, for servers with the same --datastore")
 }
 
 // open connects to the datastore and returns the configuration for a temporary data directory. The caller must call close.
 func (d *datastoreTarget) open(c *cobra.Command) (*config.Config, error) {
 	others := slices.DeleteFunc(serverFlags(), func(name string) bool { return name == "encryption-key" })
-	if err := cmdline.RefuseFlags(c, others, "has no effect with --datastore: the servers have no precious data directories"); err != nil {
+	const reason = "has no effect with --datastore: the servers have no precious data directories"
+	if err := cmdline.RefuseFlags(c, others, reason); err != nil {
 		return nil, err
 	}
 	var err error

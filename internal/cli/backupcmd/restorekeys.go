@@ -30,24 +30,29 @@ type keyRestorer struct {
 func (r *keyRestorer) flags(c *cobra.Command) {
 	f := c.Flags()
 	f.StringVar(&r.prefix, "prefix", "", "with --from: restore only the keys that begin with this, in the running cluster at --endpoints")
-	f.BoolVar(&r.Preview, "dry-run", false, "with --from: change nothing, and print what can be restored, which moment this is and, with --prefix, which keys would change")
+	f.BoolVar(&r.Preview, "dry-run", false, "with --from: change nothing, and print what can be restored, "+
+		"which moment this is and, with --prefix, which keys would change")
 	f.BoolVar(&r.Yes, "yes", false, "with --prefix: do not ask for confirmation")
-	f.BoolVar(&r.SkipChanged, "skip-changed", false, "with --prefix: restore only deleted keys, and leave alone those that exist")
+	f.BoolVar(&r.SkipChanged, "skip-changed", false,
+		"with --prefix: restore only deleted keys, and leave alone those that exist")
 	r.Connection.Flags(c)
 }
 
 // checkFlags returns an error for flags that have no effect together: a data directory and a running cluster have their own.
 func (r *keyRestorer) checkFlags(c *cobra.Command) error {
 	others, reason := append(serverFlags(), "bump-revision", "skip-hash-check", "datastore"), "has no effect with --prefix, which restores keys in a running cluster"
-	others = slices.DeleteFunc(others, func(name string) bool { return name == "encryption-key" }) // it decrypts the backup
+	// --encryption-key is allowed, because it also decrypts the backup.
+	others = slices.DeleteFunc(others, func(name string) bool { return name == "encryption-key" })
 	if !c.Flags().Changed("prefix") {
-		others, reason = append(cmdline.EnvironmentFlags(), "yes", "skip-changed", "command-timeout"), "needs --prefix, which restores keys in a running cluster"
+		others = append(cmdline.EnvironmentFlags(), "yes", "skip-changed", "command-timeout")
+		reason = "needs --prefix, which restores keys in a running cluster"
 	}
 	if err := cmdline.RefuseFlags(c, others, reason); err != nil {
 		return err
 	}
 	if r.Yes && !r.Preview && !r.SkipChanged && !r.from.fixed() {
-		return cmdline.UsageErrorf("--yes with --before also needs --at or --revision, a fixed moment up to which the change is searched: a restore deletes and writes " +
+		return cmdline.UsageErrorf("--yes with --before also needs --at or --revision, " +
+			"a fixed moment up to which the change is searched: a restore deletes and writes " +
 			"keys itself, so the same command would find that the next time and take the restore back")
 	}
 	return nil
@@ -61,12 +66,18 @@ func (r *keyRestorer) run(c *cobra.Command) error {
 	defer r.Client.Close() // a failed close loses nothing
 	plan, err := r.compare(c)
 	if errors.Is(err, keyrestore.ErrTooLarge) {
-		return fmt.Errorf("nothing was changed: the keys that differ have more than %s; restore them in parts, with longer prefixes", cmdline.HumanBytes(keyrestore.MaxPlanBytes))
+		return fmt.Errorf("nothing was changed: the keys that differ have more than %s; "+
+			"restore them in parts, with longer prefixes", cmdline.HumanBytes(keyrestore.MaxPlanBytes))
 	}
 	if err != nil {
 		return r.Explain(err)
 	}
-	from := &historycmd.Moment{Reached: r.from.reached, Before: r.from.changeEntry(), Fixed: r.from.fixed(), Again: r.from.again()}
+	from := &historycmd.Moment{
+		Reached: r.from.reached,
+		Before:  r.from.changeEntry(),
+		Fixed:   r.from.fixed(),
+		Again:   r.from.again(),
+	}
 	result := &historycmd.Undone{UndoResponse: plan.UndoResponse, From: from, Skipped: plan.Skipped}
 	if ok, err := r.Confirm(c, r.Out, result); !ok || err != nil {
 		return err
@@ -115,5 +126,6 @@ func (r *keyRestorer) compare(c *cobra.Command) (plan *keyrestore.Plan, err erro
 	defer func() { err = errors.Join(err, past.Close()) }()
 	view := past.KV().View()
 	defer view.Close()
-	return keyrestore.Compare(c.Context(), keyrestore.Options{Client: r.Client, Timeout: r.Timeout, SkipExisting: r.SkipChanged}, view, key, end)
+	o := keyrestore.Options{Client: r.Client, Timeout: r.Timeout, SkipExisting: r.SkipChanged}
+	return keyrestore.Compare(c.Context(), o, view, key, end)
 }

@@ -30,7 +30,8 @@ func parseChange(text string) (f backup.ChangeFilter, err error) {
 	f.Delete = kind == "delete"
 	f.Key, f.Prefix = strings.CutSuffix(key, "*")
 	if !ok || kind != "delete" && kind != "put" || key == "" {
-		return f, cmdline.UsageErrorf("--before %q is not a change: write 'delete of KEY' or 'put of KEY', with a * at the end for all keys that begin with it", text)
+		return f, cmdline.UsageErrorf("--before %q is not a change: "+
+			"write 'delete of KEY' or 'put of KEY', with a * at the end for all keys that begin with it", text)
 	}
 	return f, nil
 }
@@ -64,7 +65,8 @@ func (b *backupTarget) resolve(c *cobra.Command, out *cmdline.Printer) error {
 // describeChange says what --before has found.
 func (b *backupTarget) describeChange() string {
 	f := b.change
-	text := fmt.Sprintf("The last %s was at revision %d%s by %s: %s", b.before, f.Revision, cmdline.WrittenAt(f.Time), f.Author, cmdline.Printable([]byte(f.Key)))
+	text := fmt.Sprintf("The last %s was at revision %d%s by %s: %s",
+		b.before, f.Revision, cmdline.WrittenAt(f.Time), f.Author, cmdline.Printable([]byte(f.Key)))
 	if f.Keys > 1 {
 		text += fmt.Sprintf(" and %d more keys", f.Keys-1)
 	}
@@ -85,8 +87,12 @@ func (b *backupTarget) changeEntry() *historycmd.ChangeEntry {
 		return nil
 	}
 	return &historycmd.ChangeEntry{
-		Revision: int64(b.change.Revision), Time: cmdline.FormatTime(b.change.Time), Author: b.change.Author.Name, Address: b.change.Author.Address,
-		Keys: b.change.Keys, First: int64(b.change.First),
+		Revision: int64(b.change.Revision),
+		Time:     cmdline.FormatTime(b.change.Time),
+		Author:   b.change.Author.Name,
+		Address:  b.change.Author.Address,
+		Keys:     b.change.Keys,
+		First:    int64(b.change.First),
 	}
 }
 
@@ -111,7 +117,8 @@ func (b *backupTarget) waitFor(c *cobra.Command, index uint64) error {
 			return nil
 		}
 		if time.Since(began) > catchUpTimeout && !named && !b.fixed() {
-			return fmt.Errorf("nothing was changed: the backup lacks the latest changes of this cluster, so the last %s may not be in it; "+
+			return fmt.Errorf("nothing was changed: "+
+				"the backup lacks the latest changes of this cluster, so the last %s may not be in it; "+
 				"\"keelson doctor\" says why; to search the backup as it is, add --cluster %s", b.before, catalog)
 		}
 		if time.Since(began) > catchUpTimeout {
@@ -140,7 +147,9 @@ func (b *backupTarget) openPast(c *cobra.Command, out *cmdline.Printer) (past *b
 }
 
 // inScratch calls read with a temporary directory, which read removes, and shows its progress.
-func (b *backupTarget) inScratch(c *cobra.Command, out *cmdline.Printer, read func(*backup.Catalog, backup.PastOptions) error) error {
+func (b *backupTarget) inScratch(
+	c *cobra.Command, out *cmdline.Printer, read func(*backup.Catalog, backup.PastOptions) error,
+) error {
 	catalog, err := b.catalog(c.Context())
 	if err != nil {
 		return err
@@ -154,13 +163,19 @@ func (b *backupTarget) inScratch(c *cobra.Command, out *cmdline.Printer, read fu
 		return fmt.Errorf("create a temporary directory for the restored state: %w; --work-dir names another place", err)
 	}
 	progress, end := cmdline.StartProgress(c, out)
-	err = read(catalog, backup.PastOptions{FS: disk, Dir: dir, Progress: progress, Logger: slog.New(slog.DiscardHandler)})
+	err = read(catalog, backup.PastOptions{
+		FS:       disk,
+		Dir:      dir,
+		Progress: progress,
+		Logger:   slog.New(slog.DiscardHandler),
+	})
 	end()
 	if err != nil {
 		_ = os.RemoveAll(dir) // read may not have used it; the first error is the reason
 	}
 	if full, ok := errors.AsType[*backup.NoSpaceError](err); ok {
-		return fmt.Errorf("nothing was changed: the disk of the temporary directory %s is full; the restored state needs about %s: name a directory on another disk with --work-dir", dir, cmdline.HumanBytes(full.Needed))
+		return fmt.Errorf("nothing was changed: the disk of the temporary directory %s is full; the restored state "+
+			"needs about %s: name a directory on another disk with --work-dir", dir, cmdline.HumanBytes(full.Needed))
 	}
 	if errors.Is(err, context.Canceled) {
 		return errors.New("interrupted: nothing was changed")
@@ -187,7 +202,8 @@ func (b *backupTarget) explore(c *cobra.Command, out *cmdline.Printer) error {
 }
 
 func printReached(p *cmdline.Printer, t *backupTarget, c *backup.Catalog) error {
-	text := fmt.Sprintf("This restore reaches revision %d%s and reads %s. Nothing was changed.", t.reached.Revision, cmdline.WrittenAt(t.reached.Time), cmdline.HumanBytes(t.reached.Bytes))
+	text := fmt.Sprintf("This restore reaches revision %d%s and reads %s. Nothing was changed.",
+		t.reached.Revision, cmdline.WrittenAt(t.reached.Time), cmdline.HumanBytes(t.reached.Bytes))
 	return p.Result(text, struct {
 		Revision int64                   `json:"revision"`
 		Until    string                  `json:"last_write,omitempty"`
@@ -197,7 +213,8 @@ func printReached(p *cmdline.Printer, t *backupTarget, c *backup.Catalog) error 
 	}{int64(t.reached.Revision), cmdline.FormatTime(t.reached.Time), t.reached.Bytes, t.changeEntry(), jsonPeriods(c)})
 }
 
-// follows reports whether the backup may be the one that a running cluster writes. That of an earlier timeline has another ID.
+// follows reports whether the selected backup may be the one that the running cluster with this ID writes. The backup
+// of an earlier timeline has a different cluster ID.
 func (b *backupTarget) follows(cluster uint64) bool {
 	id, _, _ := strings.Cut(b.cluster, "-")
 	return id == "" || id == cmdline.Hex(cluster)

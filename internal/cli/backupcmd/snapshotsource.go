@@ -16,22 +16,29 @@ import (
 	"github.com/keelson-db/keelson/internal/pb/keelsonpb"
 )
 
-// replicaPatience is how long a read replica may take to log in, and to catch up, before a snapshot is taken elsewhere.
+// replicaPatience is how long a read replica may take for each request, such as to log in or to catch up, before the
+// snapshot is taken from another member. A longer time spares the voters more often, and delays the backup when a
+// replica is down.
 const replicaPatience = 2 * time.Second
 
 // snapshotSource is a member that a snapshot can be taken from.
 type snapshotSource struct {
 	endpoint string
 	replica  bool
-	// stale says why the member may lack acknowledged writes; nil if it has all from before it was asked.
+	// stale is nil if the member has every write that was acknowledged before the probe. Otherwise it says why that
+	// could not be confirmed.
 	stale   error
 	applied uint64
 }
 
-// probe asks the member at an endpoint to catch up with the leader. It fails if the member does not answer at all.
-func probe(ctx context.Context, x *cmdline.Connection, endpoint string) (s snapshotSource, members []*pb.Member, err error) {
+// probe checks with a linearizable read whether the member at an endpoint is up to date, and records the outcome in
+// s.stale. It returns an error only if the member does not answer at all.
+func probe(
+	ctx context.Context, x *cmdline.Connection, endpoint string,
+) (s snapshotSource, members []*pb.Member, err error) {
 	alone := x.At(endpoint)
-	if alone.Client, err = alone.Dial(alone.Endpoints); err != nil {
+	alone.Client, err = alone.Dial(alone.Endpoints)
+	if err != nil {
 		return s, nil, err
 	}
 	defer func() { _ = alone.Client.Close() }()
@@ -39,13 +46,17 @@ func probe(ctx context.Context, x *cmdline.Connection, endpoint string) (s snaps
 	if err != nil {
 		return s, nil, err
 	}
-	s = snapshotSource{endpoint: endpoint, replica: keelsonpb.ReplicaOf((*pb.StatusResponse)(status)) != nil, applied: status.RaftAppliedIndex}
+	s = snapshotSource{
+		endpoint: endpoint,
+		replica:  keelsonpb.ReplicaOf((*pb.StatusResponse)(status)) != nil,
+		applied:  status.RaftAppliedIndex,
+	}
 	members, s.stale = alone.Members(ctx, false)
 	return s, members, nil
 }
 
-// chooseSource returns the first endpoint that has all acknowledged writes, and the member list. If there is none, it returns the
-// one with the longest log, because a copy is most valuable when the quorum is lost.
+// chooseSource returns the first endpoint that has all acknowledged writes, and the member list. If there is none, it
+// returns the one that has applied the most entries, because a copy is most valuable when the quorum is lost.
 func chooseSource(ctx context.Context, x *cmdline.Connection) (best snapshotSource, members []*pb.Member, err error) {
 	for _, endpoint := range x.Endpoints {
 		s, members, failed := probe(ctx, x, endpoint)
@@ -64,27 +75,36 @@ func chooseSource(ctx context.Context, x *cmdline.Connection) (best snapshotSour
 	return best, nil, err
 }
 
-// findReplica returns the read replica among the members that is the first to have all acknowledged writes. If the user
-// has asked for TLS, it skips addresses without.
+// findReplica probes all read replicas at once, and returns the first that confirms it has all acknowledged writes. If
+// the user has asked for TLS, it skips addresses that do not use TLS.
 func findReplica(ctx context.Context, x *cmdline.Connection, members []*pb.Member) (first snapshotSource, ok bool) {
 	config, err := x.Secure.TLSConfig()
-	secure := err != nil || config != nil || slices.ContainsFunc(x.Endpoints, func(e string) bool { return strings.HasPrefix(e, "https://") })
+	secure := err != nil || config != nil || slices.ContainsFunc(x.Endpoints, func(e string) bool {
+		return strings.HasPrefix(e, "https://")
+	})
 	quick := x.At()
 	quick.Timeout = min(x.Timeout, replicaPatience)
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	var probes sync.WaitGroup
 	var once sync.Once
-	for _, m := range slices.DeleteFunc(slices.Clone(members), func(m *pb.Member) bool { return !keelsonpb.IsReplica(m) }) {
+	for _, m := range members {
+		if !keelsonpb.IsReplica(m) {
+			continue
+		}
 		for _, endpoint := range m.ClientURLs {
 			if secure && !strings.HasPrefix(endpoint, "https://") {
 				continue
 			}
 			probes.Go(func() {
-				// An address such as localhost may belong to another cluster on this machine.
 				s, theirs, err := probe(ctx, quick, endpoint)
-				if err == nil && s.stale == nil && s.replica && slices.ContainsFunc(theirs, func(o *pb.Member) bool { return o.ID == m.ID }) {
-					once.Do(func() { first, ok = s, true; cancel() })
+				// An address such as localhost may belong to another cluster on this machine.
+				sameCluster := slices.ContainsFunc(theirs, func(o *pb.Member) bool { return o.ID == m.ID })
+				if err == nil && s.stale == nil && s.replica && sameCluster {
+					once.Do(func() {
+						first, ok = s, true
+						cancel()
+					})
 				}
 			})
 		}
@@ -100,8 +120,11 @@ func saveSnapshot(ctx context.Context, x *cmdline.Connection, file string) error
 		return err
 	}
 	if !source.replica && (len(x.Endpoints) > 1 || x.DefaultEndpoint) {
-		if replica, ok := findReplica(ctx, x, members); ok && replica.save(ctx, x, file) == nil {
-			return replica.report(x.Out, file)
+		if replica, ok := findReplica(ctx, x, members); ok {
+			// If the replica fails, the snapshot is taken from source instead.
+			if err := replica.save(ctx, x, file); err == nil {
+				return replica.report(x.Out, file)
+			}
 		}
 	}
 	if err := source.save(ctx, x, file); err != nil {
@@ -121,17 +144,20 @@ func (s snapshotSource) save(ctx context.Context, x *cmdline.Connection, file st
 	return nil
 }
 
-// report says what was saved. A copy that may be outdated is kept, but it is no success.
+// report prints what was saved. It returns an error for a copy that may be outdated, although the file is kept.
 func (s snapshotSource) report(out *cmdline.Printer, file string) error {
 	if s.stale != nil {
-		return cmdline.ExplainedError("%s has the state of %s, but may lack acknowledged writes, because that member could not confirm "+
-			"its state with a leader (%v): keep the file, and save another one from a member that has a leader", file, s.endpoint, s.stale)
+		return cmdline.ExplainedError("%s has the state of %s, but may lack acknowledged writes, "+
+			"because that member could not confirm its state with a leader (%v): "+
+			"keep the file, and save another one from a member that has a leader",
+			file, s.endpoint, s.stale)
 	}
 	from := ""
 	if s.replica {
 		from = ", from the read replica at " + s.endpoint
 	}
-	return out.Result(fmt.Sprintf("Saved the state of the cluster to %s%s. Restore it with: %s restore %s", file, from, cmdline.ProductName, file), struct {
+	return out.Result(fmt.Sprintf("Saved the state of the cluster to %s%s. Restore it with: %s restore %s",
+		file, from, cmdline.ProductName, file), struct {
 		File     string `json:"file"`
 		Endpoint string `json:"endpoint"`
 	}{file, s.endpoint})

@@ -21,10 +21,14 @@ func newTimelineCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "new-timeline --datastore URL",
 		Short: "Make watchers start afresh after a SQL datastore has gone back unnoticed",
-		Long: "Move the revision of a SQL datastore past all that it can have given out, and compact the past, so that\n" +
-			"every watcher and cache reads the keys again. Keys, leases and users stay. Running servers pause and go on.\n\n" +
-			"Servers do this by themselves when they have evidence that the database has lost writes. Run the command\n" +
-			"after you have put back a copy of the database's files, if no server has its data directory or --backup.\n" +
+		Long: "Move the revision of a SQL datastore past all that it can have given out, and compact the past, " +
+			"so that\n" +
+			"every watcher and cache reads the keys again. Keys, leases and users stay. " +
+			"Running servers pause and go on.\n\n" +
+			"Servers do this by themselves when they have evidence that the database has lost writes. " +
+			"Run the command\n" +
+			"after you have put back a copy of the database's files, " +
+			"if no server has its data directory or --backup.\n" +
 			"It needs space for a copy of the state in the directory for temporary files.",
 		Example: "  keelson new-timeline --datastore sqlite:/var/lib/keelson/log.db",
 		Args:    cmdline.ArgumentCount(0, 0),
@@ -36,7 +40,8 @@ func newTimelineCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			_, err = fmt.Fprintf(c.OutOrStdout(), "A new timeline has begun: the state of revision %d has revision %d now, and all earlier ones are compacted.\n",
+			_, err = fmt.Fprintf(c.OutOrStdout(), "A new timeline has begun: "+
+				"the state of revision %d has revision %d now, and all earlier ones are compacted.\n",
 				t.Kept.Revision, t.Revision)
 			return err
 		},
@@ -45,7 +50,8 @@ func newTimelineCommand() *cobra.Command {
 	return c
 }
 
-// newTimeline seals a log, and returns the next timeline as soon as this process or a server has begun it.
+// newTimeline seals the datastore's log and returns the next timeline, once this process or a server has begun it. Each
+// round opens the log again and takes one step: seal the log, begin the timeline, or read the result.
 func newTimeline(ctx context.Context, url string) (t sqlreplica.Timeline, err error) {
 	for sealed := false; t.Revision == 0; {
 		log, err := sqllog.Open(ctx, url, sqllog.Options{})
@@ -55,11 +61,13 @@ func newTimeline(ctx context.Context, url string) (t sqlreplica.Timeline, err er
 		switch {
 		case sqllog.Sealed(log.ID()):
 			sealed = true
-			if err = beginTimeline(ctx, log); err != nil {
+			err = beginTimeline(ctx, log)
+			if err != nil {
 				err = fmt.Errorf("%w; no request is served until this command or a server has begun the timeline", err)
 			}
 		case sealed:
-			if t, err = sqlreplica.ReadTimeline(ctx, log); err == nil && t.Revision == 0 {
+			t, err = sqlreplica.ReadTimeline(ctx, log)
+			if err == nil && t.Revision == 0 {
 				err = errors.New("the database has gone back again: run the command once more")
 			}
 		default:
@@ -67,7 +75,7 @@ func newTimeline(ctx context.Context, url string) (t sqlreplica.Timeline, err er
 			sealed = err == nil
 		}
 		if errors.Is(err, sqllog.ErrDiverged) || errors.Is(err, sqllog.ErrAppended) {
-			err = nil
+			err = nil // the log has changed under this step, so the next round looks at it again
 		}
 		if err := errors.Join(err, log.Close()); err != nil {
 			return t, err
@@ -76,9 +84,10 @@ func newTimeline(ctx context.Context, url string) (t sqlreplica.Timeline, err er
 	return t, nil
 }
 
-// sealUsed seals a log. An empty one is probably not the one that the operator means.
+// sealUsed seals a log. It refuses an empty one, because the operator has then probably given the wrong URL.
 func sealUsed(ctx context.Context, log sqllog.Log) error {
-	switch err := sqlreplica.CheckEmpty(ctx, log); {
+	err := sqlreplica.CheckEmpty(ctx, log)
+	switch {
 	case err == nil:
 		return fmt.Errorf("no server has used the datastore %s: check its URL", log)
 	case !errors.Is(err, sqlreplica.ErrNotEmpty):

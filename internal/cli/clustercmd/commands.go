@@ -8,5 +8,6 @@ import (
 
 // Commands returns the commands that administer a cluster.
 func Commands() []*cobra.Command {
-	return []*cobra.Command{StatusCommand(), doctorCommand(), topCommand(), quotacmd.Command(), memberCommand(), moveLeaderCommand(), joinTokenCommand(), contextCommand()}
+	return []*cobra.Command{StatusCommand(), doctorCommand(), topCommand(), quotacmd.Command(), memberCommand(),
+		moveLeaderCommand(), joinTokenCommand(), contextCommand()}
 }

@@ -23,20 +23,29 @@ func contextCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "context",
 		Short: "Save and choose connections to clusters",
-		Long: "A context is a name for the endpoints, certificates and user of a cluster. Commands use the current context\n" +
+		Long: "A context is a name for the endpoints, certificates and user of a cluster. " +
+			"Commands use the current context\n" +
 			"unless flags or variables name other endpoints; --context or KEELSON_CONTEXT chooses one for a command.",
 		Args: cmdline.RejectUnknownCommand,
 		RunE: func(c *cobra.Command, _ []string) error { return c.Help() },
 	}
-	c.AddCommand(contextAddCommand(),
-		withContexts(&cobra.Command{Use: "use NAME", Short: "Make a context the current one", Args: cmdline.ArgumentCount(1, 1)}, useContext),
-		withContexts(&cobra.Command{Use: "list", Short: "Print the contexts", Args: cmdline.ArgumentCount(0, 0)}, listContexts),
-		withContexts(&cobra.Command{Use: "remove NAME", Short: "Remove a context", Args: cmdline.ArgumentCount(1, 1)}, removeContext))
+	use := &cobra.Command{Use: "use NAME", Short: "Make a context the current one", Args: cmdline.ArgumentCount(1, 1)}
+	list := &cobra.Command{Use: "list", Short: "Print the contexts", Args: cmdline.ArgumentCount(0, 0)}
+	remove := &cobra.Command{Use: "remove NAME", Short: "Remove a context", Args: cmdline.ArgumentCount(1, 1)}
+	c.AddCommand(
+		contextAddCommand(),
+		withContexts(use, useContext),
+		withContexts(list, listContexts),
+		withContexts(remove, removeContext),
+	)
 	return c
 }
 
-// withContexts completes c as a command that works on the file of contexts.
-func withContexts(c *cobra.Command, act func(out *cmdline.Printer, f *contexts.File, args []string) error) *cobra.Command {
+// withContexts turns c into a command that loads the file of contexts and calls act. Afterwards it warns if the current
+// context is unusable or is overridden by a variable.
+func withContexts(
+	c *cobra.Command, act func(out *cmdline.Printer, f *contexts.File, args []string) error,
+) *cobra.Command {
 	return cmdline.PrintingCommand(c, func(out *cmdline.Printer, args []string) error {
 		f, err := contexts.Load()
 		if err != nil {
@@ -50,7 +59,8 @@ func withContexts(c *cobra.Command, act func(out *cmdline.Printer, f *contexts.F
 		}
 		for _, name := range []string{"KEELSON_CONTEXT", "KEELSON_ENDPOINTS", "ETCDCTL_ENDPOINTS"} {
 			if value := os.Getenv(name); value != "" {
-				fmt.Fprintf(c.ErrOrStderr(), "Warning: commands use %s=%s instead of the current context until you unset it.\n", name, value)
+				fmt.Fprintf(c.ErrOrStderr(),
+					"Warning: commands use %s=%s instead of the current context until you unset it.\n", name, value)
 				break
 			}
 		}
@@ -70,7 +80,8 @@ func contextAddCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "add NAME",
 		Short: "Save a connection under a name",
-		Long: "Save a connection under a name. The first context becomes the current one. Passwords are not saved: commands\n" +
+		Long: "Save a connection under a name. The first context becomes the current one. Passwords are not saved: " +
+			"commands\n" +
 			"ask for them, or read KEELSON_PASSWORD.",
 		Example: "  keelson context add prod --endpoints https://10.0.0.1:2379 --cacert ca.pem --user ann\n" +
 			"  sudo keelson context add node --detect",
@@ -81,10 +92,13 @@ func contextAddCommand() *cobra.Command {
 	f.StringVar(&a.CACert, "cacert", "", "PEM file with the CA certificates that verify the servers")
 	f.StringVar(&a.Cert, "cert", "", "PEM file with the client certificate; needs --key")
 	f.StringVar(&a.Key, "key", "", "PEM file with the key of the client certificate")
-	f.BoolVar(&a.SkipVerify, "insecure-skip-tls-verify", false, "do not verify the servers' certificates; only for tests")
+	f.BoolVar(&a.SkipVerify, "insecure-skip-tls-verify", false,
+		"do not verify the servers' certificates; only for tests")
 	f.StringVar(&a.User, "user", "", "name to log in with")
-	f.BoolVar(&a.detect, "detect", false, "find the endpoints and certificates of this kubeadm, k3s or RKE2 control-plane node")
-	f.StringVar(&a.root, "root", "/", "with --detect: where the node's file system is mounted, such as /host in a debug pod")
+	f.BoolVar(&a.detect, "detect", false,
+		"find the endpoints and certificates of this kubeadm, k3s or RKE2 control-plane node")
+	f.StringVar(&a.root, "root", "/",
+		"with --detect: where the node's file system is mounted, such as /host in a debug pod")
 	f.BoolVar(&a.replace, "replace", false, "replace a context of the same name")
 	return withContexts(c, func(out *cmdline.Printer, f *contexts.File, args []string) error {
 		name := args[0]
@@ -113,10 +127,12 @@ func contextAddCommand() *cobra.Command {
 	})
 }
 
-// complete detects the connection if that was asked for, checks it and makes its paths absolute. It returns what it found.
+// complete detects the connection if --detect is given, validates it and makes its paths absolute. It returns a
+// sentence that says what was detected, or "" without --detect.
 func (a *contextAdder) complete(c *cobra.Command) (found string, err error) {
 	if a.detect {
-		if err := cmdline.RefuseFlags(c, []string{"endpoints", "cacert", "cert", "key"}, "is what --detect finds: use only one of them"); err != nil {
+		detected := []string{"endpoints", "cacert", "cert", "key"}
+		if err := cmdline.RefuseFlags(c, detected, "is what --detect finds: use only one of them"); err != nil {
 			return "", err
 		}
 		distribution, node, err := contexts.Detect(a.root)
@@ -129,14 +145,17 @@ func (a *contextAdder) complete(c *cobra.Command) (found string, err error) {
 		return "", err
 	}
 	if len(a.Endpoints) == 0 {
-		return "", cmdline.UsageErrorf("give the addresses of the servers with --endpoints, or add --detect on a Kubernetes control-plane node")
+		return "", cmdline.UsageErrorf("give the addresses of the servers with --endpoints, " +
+			"or add --detect on a Kubernetes control-plane node")
 	}
 	if strings.Contains(a.User, ":") {
-		return "", cmdline.UsageErrorf("a context keeps no password: give only the name with --user; commands ask for the password, or read KEELSON_PASSWORD")
+		return "", cmdline.UsageErrorf("a context keeps no password: give only the name with --user; " +
+			"commands ask for the password, or read KEELSON_PASSWORD")
 	}
 	for _, path := range []*string{&a.CACert, &a.Cert, &a.Key} {
 		if *path != "" {
-			if *path, err = filepath.Abs(*path); err != nil {
+			*path, err = filepath.Abs(*path)
+			if err != nil {
 				return "", err
 			}
 		}
@@ -157,7 +176,8 @@ func useContext(out *cmdline.Printer, f *contexts.File, args []string) error {
 		return err
 	}
 	f.Use(args[0])
-	return saveContexts(out, f, contextEntry{args[0], true, c}, fmt.Sprintf("The current context is %s, for %s.", args[0], strings.Join(c.Endpoints, ",")))
+	text := fmt.Sprintf("The current context is %s, for %s.", args[0], strings.Join(c.Endpoints, ","))
+	return saveContexts(out, f, contextEntry{args[0], true, c}, text)
 }
 
 func removeContext(out *cmdline.Printer, f *contexts.File, args []string) error {
@@ -179,11 +199,14 @@ func listContexts(out *cmdline.Printer, f *contexts.File, _ []string) error {
 	table := cmdline.Table(&text)
 	fmt.Fprintln(table, "CURRENT\tNAME\tENDPOINTS\tUSER")
 	for _, name := range f.Names() {
-		e, mark := contextEntry{name, name == f.Current, f.Contexts[name]}, ""
-		if entries = append(entries, e); e.Current {
+		e := contextEntry{name, name == f.Current, f.Contexts[name]}
+		entries = append(entries, e)
+		mark := ""
+		if e.Current {
 			mark = "*"
 		}
-		fmt.Fprintf(table, "%s\t%s\t%s\t%s\n", mark, cmdline.Cell(name), cmdline.Cell(strings.Join(e.Endpoints, ",")), cmdline.Cell(e.User))
+		fmt.Fprintf(table, "%s\t%s\t%s\t%s\n", mark, cmdline.Cell(name), cmdline.Cell(strings.Join(e.Endpoints, ",")),
+			cmdline.Cell(e.User))
 	}
 	if err := table.Flush(); err != nil {
 		return err

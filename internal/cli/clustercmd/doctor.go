@@ -31,7 +31,8 @@ func doctorCommand() *cobra.Command {
 			"  keelson doctor --endpoints 10.0.0.1:2379 -o json",
 		Args: cmdline.ArgumentCount(0, 0),
 	}
-	cmdline.DurationVar(c.Flags(), &interval, "interval", defaultDoctorInterval, "how long to observe the members; a longer time finds rarer problems")
+	cmdline.DurationVar(c.Flags(), &interval, "interval", defaultDoctorInterval,
+		"how long to observe the members; a longer time finds rarer problems")
 	c.Flags().StringSliceVar(&ignored, "ignore", nil, "IDs of findings that are intended, such as member-far-away")
 	return cmdline.DiagnosticCommand(c, func(ctx context.Context, x *cmdline.Connection, _ []string) error {
 		if interval <= 0 {
@@ -68,7 +69,14 @@ func gatherFacts(ctx context.Context, x *cmdline.Connection, interval time.Durat
 	top := func(ctx context.Context, endpoint string) (*keelsonpb.TopResponse, error) {
 		return topOf(ctx, x, endpoint)
 	}
-	o := doctor.Options{Client: x.Client, Status: x.StatusOf, Top: top, TLS: security, Interval: interval, Timeout: x.Timeout}
+	o := doctor.Options{
+		Client:   x.Client,
+		Status:   x.StatusOf,
+		Top:      top,
+		TLS:      security,
+		Interval: interval,
+		Timeout:  x.Timeout,
+	}
 	for _, endpoint := range x.Endpoints {
 		o.Endpoints = append(o.Endpoints, cmdline.URLOf(endpoint, security))
 	}
@@ -110,7 +118,8 @@ func addFlags(r *doctor.Report, flags string) {
 	for i := range r.Findings {
 		parts := strings.Split(r.Findings[i].Command, " && ")
 		for j, part := range parts {
-			withoutCluster := strings.HasPrefix(part, cmdline.ProductName+" join ") || strings.HasPrefix(part, cmdline.ProductName+" backup ")
+			withoutCluster := strings.HasPrefix(part, cmdline.ProductName+" join ") ||
+				strings.HasPrefix(part, cmdline.ProductName+" backup ")
 			if strings.HasPrefix(part, cmdline.ProductName+" ") && !withoutCluster {
 				parts[j] += flags
 			}

@@ -82,7 +82,8 @@ func requestJoinToken(ctx context.Context, x *cmdline.Connection, endpoint strin
 	}
 	answer, err := client.Do(r)
 	if err != nil {
-		return nil, cmdline.WithExitCode(fmt.Errorf("request a join token from %s: %w%s", endpoint, err, cmdline.HintTLS(err)), cmdline.ExitConnection)
+		return nil, cmdline.WithExitCode(fmt.Errorf("request a join token from %s: %w%s",
+			endpoint, err, cmdline.HintTLS(err)), cmdline.ExitConnection)
 	}
 	defer answer.Body.Close()
 	return readToken(endpoint, answer)

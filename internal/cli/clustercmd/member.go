@@ -39,13 +39,15 @@ func memberListCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "list",
 		Short: "Print the members of the cluster",
-		Long: "Print the ID, name, kind (voter, learner or read replica), version of Keelson and URLs of all members.\n" +
+		Long: "Print the ID, name, kind (voter, learner or read replica), " +
+			"version of Keelson and URLs of all members.\n" +
 			"The list comes from the leader.",
 		Example: "  keelson member list\n" +
 			"  keelson member list --stale --endpoints 10.0.0.1:2379",
 		Args: cmdline.ArgumentCount(0, 0),
 	}
-	c.Flags().BoolVar(&x.Diagnostic, "stale", false, "print the list that the contacted member has, which may be outdated; works without a leader")
+	c.Flags().BoolVar(&x.Diagnostic, "stale", false,
+		"print the list that the contacted member has, which may be outdated; works without a leader")
 	return x.Command(c, func(ctx context.Context, x *cmdline.Connection, _ []string) error {
 		list, err := x.Members(ctx, x.Diagnostic)
 		if err != nil {
@@ -70,7 +72,8 @@ func memberAddCommand() *cobra.Command {
 	c.Flags().BoolVar(&learner, "learner", false, "add it as a learner without a vote; promote it when it has caught up")
 	return cmdline.ClientCommand(c, func(ctx context.Context, x *cmdline.Connection, args []string) error {
 		if len(urls) == 0 {
-			return cmdline.UsageErrorf("--peer-urls is missing: give the URLs at which the other members will reach the new member")
+			return cmdline.UsageErrorf("--peer-urls is missing: " +
+				"give the URLs at which the other members will reach the new member")
 		}
 		ctx, cancel, err := x.Request(ctx)
 		if err != nil {
@@ -99,7 +102,8 @@ func memberPromoteCommand() *cobra.Command {
 	return cmdline.ClientCommand(c, func(ctx context.Context, x *cmdline.Connection, args []string) error {
 		return changeMember(ctx, x, "promoted", args[0], func(ctx context.Context, id uint64) ([]*pb.Member, error) {
 			r, err := x.Client.MemberPromote(ctx, id)
-			if status.Code(err) == codes.FailedPrecondition { // a refusal that etcd does not have, such as that of a read replica
+			// Keelson uses this code for refusals that etcd does not have, such as promoting a read replica.
+			if status.Code(err) == codes.FailedPrecondition {
 				return nil, errors.New(rpctypes.ErrorDesc(err))
 			}
 			if err != nil {
@@ -143,7 +147,8 @@ func memberUpdateCommand() *cobra.Command {
 	c.Flags().StringSliceVar(&urls, "peer-urls", nil, "new URLs at which the other members reach it, separated by commas")
 	return cmdline.ClientCommand(c, func(ctx context.Context, x *cmdline.Connection, args []string) error {
 		if len(urls) == 0 {
-			return cmdline.UsageErrorf("--peer-urls is missing: give the new URLs at which the other members reach the member")
+			return cmdline.UsageErrorf("--peer-urls is missing: " +
+				"give the new URLs at which the other members reach the member")
 		}
 		return changeMember(ctx, x, "updated", args[0], func(ctx context.Context, id uint64) ([]*pb.Member, error) {
 			r, err := x.Client.MemberUpdate(ctx, id, urls)
@@ -164,7 +169,10 @@ type changedMember struct {
 }
 
 // changeMember resolves a member's name or ID, applies change to that member and prints the result.
-func changeMember(ctx context.Context, x *cmdline.Connection, verb, who string, change func(ctx context.Context, id uint64) ([]*pb.Member, error)) error {
+func changeMember(
+	ctx context.Context, x *cmdline.Connection, verb, who string,
+	change func(ctx context.Context, id uint64) ([]*pb.Member, error),
+) error {
 	list, err := x.Members(ctx, false)
 	if err != nil {
 		return err
@@ -206,7 +214,8 @@ func findMember(list []*pb.Member, who string) (*pb.Member, error) {
 	case 0:
 		return nil, cmdline.UsageErrorf("there is no member %q: the members are %s", who, memberNames(list))
 	}
-	return nil, cmdline.UsageErrorf("%d members have the name %q: use the ID of one, from %s", len(found), who, memberNames(list))
+	return nil, cmdline.UsageErrorf("%d members have the name %q: use the ID of one, from %s",
+		len(found), who, memberNames(list))
 }
 
 func memberNames(list []*pb.Member) string {

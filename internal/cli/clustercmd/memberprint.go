@@ -26,7 +26,9 @@ func printMembers(p *cmdline.Printer, list []*pb.Member) error {
 		if name == "" {
 			name, clients = "-", "not started yet"
 		}
-		fmt.Fprintf(t, "%x\t%s\t%s\t%s\t%s\t%s\n", m.ID, cmdline.Cell(name), memberKind(m), cmdline.Cell(cmp.Or(version.Of(m), "-")), cmdline.Cell(strings.Join(m.PeerURLs, ",")), cmdline.Cell(clients))
+		fmt.Fprintf(t, "%x\t%s\t%s\t%s\t%s\t%s\n",
+			m.ID, cmdline.Cell(name), memberKind(m), cmdline.Cell(cmp.Or(version.Of(m), "-")),
+			cmdline.Cell(strings.Join(m.PeerURLs, ",")), cmdline.Cell(clients))
 	}
 	_ = t.Flush() // writing to memory does not fail
 	return p.Text(b.String())
@@ -93,8 +95,13 @@ func membersToJSON(list []*pb.Member) []cmdline.JSONMember {
 	out := make([]cmdline.JSONMember, 0, len(list))
 	for _, m := range list {
 		out = append(out, cmdline.JSONMember{
-			ID: cmdline.Hex(m.ID), Name: m.Name, Learner: m.IsLearner, Replica: keelsonpb.IsReplica(m), Version: version.Of(m),
-			PeerURLs: m.PeerURLs, ClientURLs: m.ClientURLs,
+			ID:         cmdline.Hex(m.ID),
+			Name:       m.Name,
+			Learner:    m.IsLearner,
+			Replica:    keelsonpb.IsReplica(m),
+			Version:    version.Of(m),
+			PeerURLs:   m.PeerURLs,
+			ClientURLs: m.ClientURLs,
 		})
 	}
 	return out

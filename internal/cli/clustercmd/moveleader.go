@@ -33,7 +33,8 @@ func moveLeaderCommand() *cobra.Command {
 			return err
 		}
 		if keelsonpb.IsReplica(to) {
-			return fmt.Errorf("%s is a read replica, which never leads: name a voter from \"keelson member list\"", to.Name)
+			return fmt.Errorf("%s is a read replica, which never leads: name a voter from \"keelson member list\"",
+				to.Name)
 		}
 		from, err := findLeader(ctx, x, list)
 		if err != nil {
@@ -75,7 +76,8 @@ func moveLeader(ctx context.Context, x *cmdline.Connection, from, to *pb.Member)
 		return fmt.Errorf("the leader %s (%x) has not published its client URLs yet: try again", from.Name, from.ID)
 	}
 	var err error
-	if at.Client, err = at.Dial(at.Endpoints); err != nil {
+	at.Client, err = at.Dial(at.Endpoints)
+	if err != nil {
 		return err
 	}
 	defer at.Client.Close()

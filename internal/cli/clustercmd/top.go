@@ -65,7 +65,8 @@ func topCommand() *cobra.Command {
 	cmdline.CompleteFlag(c, "sort", "calls", "reads", "writes", "bytes", "events")
 	return cmdline.DiagnosticCommand(c, func(ctx context.Context, x *cmdline.Connection, _ []string) error {
 		if o.interval <= 0 || o.depth < 1 || o.depth > meter.MaxDepth || loadOrder(o.order) == nil {
-			return cmdline.UsageErrorf("wrong value of a flag: --interval must be positive, --depth from 1 to %d, and --sort calls, reads, writes, bytes or events", meter.MaxDepth)
+			return cmdline.UsageErrorf("wrong value of a flag: --interval must be positive, --depth from 1 to %d, "+
+				"and --sort calls, reads, writes, bytes or events", meter.MaxDepth)
 		}
 		return top(ctx, x, o, terminal.Raw(c.OutOrStdout()))
 	})
@@ -145,7 +146,8 @@ func gatherTop(ctx context.Context, x *cmdline.Connection, members []topMember, 
 	var group sync.WaitGroup
 	for i, m := range members {
 		group.Go(func() {
-			answers[i], errs[i] = keelsonpb.NewUsageClient(m.conn).Top(ctx, &keelsonpb.TopRequest{Depth: depth, Limit: meter.MaxRows})
+			request := &keelsonpb.TopRequest{Depth: depth, Limit: meter.MaxRows}
+			answers[i], errs[i] = keelsonpb.NewUsageClient(m.conn).Top(ctx, request)
 		})
 	}
 	group.Wait()
@@ -219,7 +221,8 @@ func (t *topTable) sort(by func(*keelsonpb.Load) float64) {
 	slices.SortStableFunc(t.Watchers, func(a, b topWatcher) int { return cmp.Compare(b.Events+float64(b.Lag), a.Events+float64(a.Lag)) })
 }
 
-// printTop prints at most the given number of rows of each list. The text screen prepares the screen.
+// printTop prints at most the given number of rows of each list. screen holds the control sequences that prepare the
+// terminal, and is empty if the output does not refresh in place.
 func printTop(p *cmdline.Printer, t *topTable, screen string, rows int) error {
 	if p.IsJSON() {
 		return p.JSON(t)
@@ -230,31 +233,36 @@ func printTop(p *cmdline.Printer, t *topTable, screen string, rows int) error {
 	}
 	if held := min(rows, len(t.HeldBack)); held > 0 {
 		printHeldBack(&b, t.HeldBack[:held])
-		if screen != "" { // the three other lists give up these rows, the heading and the advice
+		if screen != "" {
+			// The three other lists share the cost of these rows, their heading and the advice.
 			rows = max(1, rows-(held+5)/3)
 		}
 	}
 	w := tabwriter.NewWriter(&b, 0, 0, 2, ' ', tabwriter.AlignRight|tabwriter.DiscardEmptyColumns)
 	const columns = "READS/s\tWRITES/s\tREAD/s\tWRITTEN/s\tEVENTS/s\tWATCHERS\t"
 	line := func(l *keelsonpb.Load, watchers uint32) string {
-		return fmt.Sprintf("%s\t%s\t%s\t%s\t%s\t%d\t", rate(l.Reads), rate(l.Writes), cmdline.HumanBytes(int64(l.ReadBytes)), cmdline.HumanBytes(int64(l.WrittenBytes)),
+		return fmt.Sprintf("%s\t%s\t%s\t%s\t%s\t%d\t", rate(l.Reads), rate(l.Writes),
+			cmdline.HumanBytes(int64(l.ReadBytes)), cmdline.HumanBytes(int64(l.WrittenBytes)),
 			rate(l.Events), watchers)
 	}
 	fmt.Fprintf(w, "%sHISTORY\t  KEYS BELOW\n", columns)
 	for _, one := range t.Prefixes[:min(rows, len(t.Prefixes))] {
-		fmt.Fprintf(w, "%s%s\t  %s\n", line(one.Load, one.Watchers), cmdline.HumanBytes(int64(one.HistoryBytes)), cmp.Or(cmdline.Printable([]byte(one.Prefix)), "(no prefix)"))
+		fmt.Fprintf(w, "%s%s\t  %s\n", line(one.Load, one.Watchers), cmdline.HumanBytes(int64(one.HistoryBytes)),
+			cmp.Or(cmdline.Printable([]byte(one.Prefix)), "(no prefix)"))
 	}
 	_ = w.Flush() // a strings.Builder takes everything
 	fmt.Fprintf(w, "\n%s  CLIENT\n", columns)
 	for _, one := range t.Clients[:min(rows, len(t.Clients))] {
-		fmt.Fprintf(w, "%s  %s (member %s)\n", line(one.Load, one.ClientLoad.Watchers), clientName(one.Address, one.User), cmdline.Cell(one.Member))
+		fmt.Fprintf(w, "%s  %s (member %s)\n",
+			line(one.Load, one.ClientLoad.Watchers), clientName(one.Address, one.User), cmdline.Cell(one.Member))
 	}
 	_ = w.Flush()
 	if len(t.Watchers) > 0 {
 		fmt.Fprintf(w, "\nEVENTS/s\tBEHIND\t  WATCHER\n")
 	}
 	for _, one := range t.Watchers[:min(rows, len(t.Watchers))] {
-		fmt.Fprintf(w, "%s\t%d\t  %s, %s (member %s)\n", rate(one.Events), one.Lag, watchedRange(one.Key, one.RangeEnd), clientName(one.Address, one.User), cmdline.Cell(one.Member))
+		fmt.Fprintf(w, "%s\t%d\t  %s, %s (member %s)\n", rate(one.Events), one.Lag, watchedRange(one.Key, one.RangeEnd),
+			clientName(one.Address, one.User), cmdline.Cell(one.Member))
 	}
 	_ = w.Flush()
 	for _, missing := range t.Errors {

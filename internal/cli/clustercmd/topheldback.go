@@ -23,7 +23,8 @@ func printHeldBack(b *strings.Builder, list []topHeldBack) {
 	w := cmdline.Table(b)
 	fmt.Fprintln(w, "HELD BACK IN THE LAST MINUTE\tREQUESTS\tLIMIT")
 	for _, h := range list {
-		fmt.Fprintf(w, "%s (member %s)\t%d\t%s\n", clientName(h.Address, h.User), cmdline.Cell(h.Member), h.Requests, limitName(h.HeldBack))
+		fmt.Fprintf(w, "%s (member %s)\t%d\t%s\n", clientName(h.Address, h.User), cmdline.Cell(h.Member), h.Requests,
+			limitName(h.HeldBack))
 	}
 	_ = w.Flush() // a strings.Builder takes everything
 	b.WriteString("\"keelson doctor\" says what to do.\n\n")
@@ -31,7 +32,8 @@ func printHeldBack(b *strings.Builder, list []topHeldBack) {
 
 func limitName(h *keelsonpb.HeldBack) string {
 	if h.MemoryPool != "" {
-		return fmt.Sprintf("--memory-limit, for %s (waited %.1f s in all, %d refused, %d stalled)", cmdline.Cell(h.MemoryPool), h.WaitedSeconds, h.Refused, h.Dropped)
+		return fmt.Sprintf("--memory-limit, for %s (waited %.1f s in all, %d refused, %d stalled)",
+			cmdline.Cell(h.MemoryPool), h.WaitedSeconds, h.Refused, h.Dropped)
 	}
 	name, subject := cmdline.Cell(h.Limit), quota.Subject{Prefix: string(h.QuotaPrefix), User: h.QuotaUser}
 	if subject != (quota.Subject{}) {

@@ -1,4 +1,4 @@
 // Package datadircmd has the commands for the data directories of stopped members: recover, dump and revert-layout.
 //
-// Only a confirmation is read in a goroutine of its own.
+// The only goroutine is the one that reads the operator's confirmation.
 package datadircmd

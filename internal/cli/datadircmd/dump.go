@@ -31,7 +31,8 @@ func dumpCommand() *cobra.Command {
 	c.Flags().BoolVar(&d.Full, "full", false, "print keys and values in full; by default long ones are cut off")
 	cmdline.EncryptionKeyFlag(c.Flags())
 	c.RunE = func(c *cobra.Command, args []string) (err error) {
-		if d.FS, err = cmdline.EncryptedDisk(c, d.FS); err != nil {
+		d.FS, err = cmdline.EncryptedDisk(c, d.FS)
+		if err != nil {
 			return err
 		}
 		d.W = c.OutOrStdout()

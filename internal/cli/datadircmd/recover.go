@@ -21,7 +21,7 @@ import (
 	"github.com/keelson-db/keelson/internal/storage"
 )
 
-// maxBump is the highest --bump-revision. It leaves room for the revisions before and after it.
+// maxBump is the highest --bump-revision. It leaves room in an int64 for the existing revisions and for later ones.
 const maxBump = math.MaxInt64 / 4
 
 // recoverer holds the flags and the environment of "keelson recover".
@@ -62,8 +62,9 @@ func recoverCommand() *cobra.Command {
 	f.BoolVar(&r.yes, "yes", false, "do not ask for confirmation")
 	f.StringVar(&r.backupDir, "backup-dir", "", "directory for a backup of the data directory before it is changed (default next to it)")
 	f.BoolVar(&r.noBackup, "no-backup", false, "do not make a backup")
-	bump := f.Int64("bump-revision", 0, "add this number to the revision and mark all earlier ones as compacted, which ends old watches "+
-		"(default 1000000000 for a read replica that may lack writes, otherwise 0)")
+	bump := f.Int64("bump-revision", 0,
+		"add this number to the revision and mark all earlier ones as compacted, which ends old watches "+
+			"(default 1000000000 for a read replica that may lack writes, otherwise 0)")
 	c.RunE = func(c *cobra.Command, _ []string) error {
 		if f.Changed("bump-revision") {
 			r.bump = bump
@@ -85,16 +86,19 @@ func (r *recoverer) parseFlags(c *cobra.Command) error {
 	}
 	switch {
 	case len(r.from.Data) == 0 && len(r.conn.Endpoints) == 0:
-		return cmdline.UsageErrorf("give the data directories of stopped members with --data-dir, and the addresses of running ones with --endpoints")
+		return cmdline.UsageErrorf("give the data directories of stopped members with --data-dir, " +
+			"and the addresses of running ones with --endpoints")
 	case r.noBackup && r.backupDir != "":
 		return cmdline.UsageErrorf("--no-backup and --backup-dir exclude each other")
 	case r.bump != nil && (*r.bump < 0 || *r.bump > maxBump):
-		return cmdline.UsageErrorf("--bump-revision %d is out of range: give a number from 0 to %d", *r.bump, int64(maxBump))
+		return cmdline.UsageErrorf("--bump-revision %d is out of range: give a number from 0 to %d",
+			*r.bump, int64(maxBump))
 	}
-	var err error
-	if r.fs, err = cmdline.EncryptedDisk(c, r.fs); err != nil {
+	disk, err := cmdline.EncryptedDisk(c, r.fs)
+	if err != nil {
 		return err
 	}
+	r.fs = disk
 	return r.from.Check()
 }
 
@@ -139,7 +143,8 @@ func memberStatus(ctx context.Context, x *cmdline.Connection, endpoint string) *
 	f := &quorumloss.MemberStatus{Source: endpoint, Running: true}
 	alone := x.At(endpoint)
 	var err error
-	if alone.Client, err = alone.Dial(alone.Endpoints); err != nil {
+	alone.Client, err = alone.Dial(alone.Endpoints)
+	if err != nil {
 		f.Problem = err
 		return f
 	}
@@ -155,7 +160,12 @@ func memberStatus(ctx context.Context, x *cmdline.Connection, endpoint string) *
 	f.Problem = alone.Explain(err)
 	for _, m := range list {
 		one := membership.Member{
-			ID: membership.ID(m.ID), Name: m.Name, PeerURLs: m.PeerURLs, ClientURLs: m.ClientURLs, Learner: m.IsLearner, Replica: keelsonpb.IsReplica(m),
+			ID:         membership.ID(m.ID),
+			Name:       m.Name,
+			PeerURLs:   m.PeerURLs,
+			ClientURLs: m.ClientURLs,
+			Learner:    m.IsLearner,
+			Replica:    keelsonpb.IsReplica(m),
 		}
 		f.Members = append(f.Members, one)
 		if one.ID == f.ID {
@@ -191,7 +201,8 @@ func (r *recoverer) choose(s *recoverySurvey) error {
 // chooseNamed selects the member that --use names.
 func (r *recoverer) chooseNamed(s *recoverySurvey) error {
 	means := func(f *quorumloss.MemberStatus) bool {
-		return f.Label() == r.use || cmdline.Hex(uint64(f.ID)) == r.use || filepath.Clean(f.Source) == filepath.Clean(r.use)
+		return f.Label() == r.use || cmdline.Hex(uint64(f.ID)) == r.use ||
+			filepath.Clean(f.Source) == filepath.Clean(r.use)
 	}
 	for _, c := range s.clusters {
 		for _, f := range c.Found {
@@ -199,7 +210,8 @@ func (r *recoverer) chooseNamed(s *recoverySurvey) error {
 				continue
 			}
 			if s.chosen != nil {
-				return cmdline.UsageErrorf("--use %s matches both %s and %s: give the directory", r.use, s.chosen.Source, f.Source)
+				return cmdline.UsageErrorf("--use %s matches both %s and %s: give the directory",
+					r.use, s.chosen.Source, f.Source)
 			}
 			s.cluster, s.chosen = c, f
 		}
@@ -239,8 +251,10 @@ func (r *recoverer) confirm(c *cobra.Command, f *quorumloss.MemberStatus) error 
 		return nil
 	}
 	return cmdline.Confirmation{
-		Question: "Type " + f.Label() + " to make it the only member of the cluster: ", Answer: f.Label(),
-		Refused: "nothing was changed", Action: "recover the cluster from " + f.Label(),
+		Question: "Type " + f.Label() + " to make it the only member of the cluster: ",
+		Answer:   f.Label(),
+		Refused:  "nothing was changed",
+		Action:   "recover the cluster from " + f.Label(),
 	}.Ask(c)
 }
 
@@ -262,7 +276,8 @@ func (r *recoverer) recoverCluster(s *recoverySurvey) error {
 		}
 	}
 	var err error
-	if done.Recovered, err = quorumloss.Recover(p, s.chosen, s.bump, slog.New(slog.DiscardHandler)); err != nil {
+	done.Recovered, err = quorumloss.Recover(p, s.chosen, s.bump, slog.New(slog.DiscardHandler))
+	if err != nil {
 		return err
 	}
 	return printRecovered(r.conn.Out, &done)

@@ -26,8 +26,16 @@ type jsonMemberStatus struct {
 func statusToJSON(list []*quorumloss.MemberStatus) (out []jsonMemberStatus) {
 	for _, f := range list {
 		one := jsonMemberStatus{
-			Source: f.Source, Running: f.Running, ID: cmdline.Hex(uint64(f.ID)), Name: f.Name, LastIndex: f.Last.Index, LastTerm: f.Last.Term,
-			Committed: f.Commit, Applied: f.Applied, Revision: int64(f.Revision), LastWrite: f.LastWrite,
+			Source:    f.Source,
+			Running:   f.Running,
+			ID:        cmdline.Hex(uint64(f.ID)),
+			Name:      f.Name,
+			LastIndex: f.Last.Index,
+			LastTerm:  f.Last.Term,
+			Committed: f.Commit,
+			Applied:   f.Applied,
+			Revision:  int64(f.Revision),
+			LastWrite: f.LastWrite,
 		}
 		if f.Problem != nil {
 			one.Problem = f.Problem.Error()
@@ -73,7 +81,11 @@ func printSurveyJSON(p *cmdline.Printer, s *recoverySurvey) error {
 		Chosen   *jsonAssessment    `json:"chosen,omitempty"`
 	}{Clusters: []jsonCluster{}, Unusable: statusToJSON(s.unusable)}
 	for _, c := range s.clusters {
-		out.Clusters = append(out.Clusters, jsonCluster{ID: cmdline.Hex(c.ID), Found: statusToJSON(c.Found), Missing: cmdline.MembershipToJSON(c.Missing)})
+		out.Clusters = append(out.Clusters, jsonCluster{
+			ID:      cmdline.Hex(c.ID),
+			Found:   statusToJSON(c.Found),
+			Missing: cmdline.MembershipToJSON(c.Missing),
+		})
 	}
 	if s.chosen != nil {
 		v := s.assessment
@@ -82,7 +94,10 @@ func printSurveyJSON(p *cmdline.Printer, s *recoverySurvey) error {
 			Unknown: cmdline.MembershipToJSON(v.Unknown), Voters: v.Voters, Quorum: v.Quorum, Bump: int64(s.bump),
 		}
 		for _, l := range v.Losses {
-			out.Chosen.Lost = append(out.Chosen.Lost, jsonLoss{Of: cmdline.Hex(uint64(l.Member.ID)), Entries: l.Entries})
+			out.Chosen.Lost = append(out.Chosen.Lost, jsonLoss{
+				Of:      cmdline.Hex(uint64(l.Member.ID)),
+				Entries: l.Entries,
+			})
 		}
 	}
 	return p.JSON(out)
@@ -97,5 +112,6 @@ func printRecoveredJSON(p *cmdline.Printer, r *recoveryResult) error {
 		Backup   string               `json:"backup,omitempty"`
 		Last     int64                `json:"last_revision"`
 		Revision int64                `json:"revision"`
-	}{r.place.Path, cmdline.Hex(uint64(r.chosen.ID)), cmdline.Hex(r.chosen.Cluster), cmdline.MembershipToJSON(r.Removed), r.backup, int64(r.LastRevision), int64(r.Revision)})
+	}{r.place.Path, cmdline.Hex(uint64(r.chosen.ID)), cmdline.Hex(r.chosen.Cluster),
+		cmdline.MembershipToJSON(r.Removed), r.backup, int64(r.LastRevision), int64(r.Revision)})
 }

@@ -61,7 +61,8 @@ func printSurvey(p *cmdline.Printer, s *recoverySurvey) error {
 			fmt.Fprintf(t, "  %s\t%x\t%s\t%s\t%d\t%d\t%d\t%s\t%s\n", f.Label(), uint64(f.ID), statusKind(f), last, f.Commit, f.Applied, f.Revision, written, f.Source)
 		}
 		for _, m := range c.Missing {
-			fmt.Fprintf(t, "  %s\t%x\t%s\tunknown\t-\t-\t-\t-\tnot found\n", m.Label(), uint64(m.ID), cmdline.MemberKind(m.Learner, m.Replica))
+			fmt.Fprintf(t, "  %s\t%x\t%s\tunknown\t-\t-\t-\t-\tnot found\n",
+				m.Label(), uint64(m.ID), cmdline.MemberKind(m.Learner, m.Replica))
 		}
 		_ = t.Flush() // writing to memory does not fail
 		for _, f := range c.Found {
@@ -96,7 +97,8 @@ func consequences(s *recoverySurvey) []string {
 	case v.Safe:
 		add("no acknowledged write is lost: each of them is in the logs of at least %d of %d voters (unknown logs: %d)", v.Quorum, v.Voters, len(v.Unknown))
 	case !v.Covered:
-		add("acknowledged writes may be lost: the logs of %s are unknown, and without %s these members may have acknowledged writes after entry %d", membership.Labels(v.Unknown), f.Label(), f.Last.Index)
+		add("acknowledged writes may be lost: the logs of %s are unknown, and without %s these members may have "+
+			"acknowledged writes after entry %d", membership.Labels(v.Unknown), f.Label(), f.Last.Index)
 	default:
 		add("acknowledged writes may be lost: another log is more up to date")
 	}
@@ -118,9 +120,11 @@ func consequences(s *recoverySurvey) []string {
 		add("a read replica cannot tell lost voters from a broken link: if they still run, there will be two clusters")
 	}
 	if s.bump > 0 {
-		add("the revision will be raised by %d and all earlier ones marked as compacted, so that watchers start over", s.bump)
+		add("the revision will be raised by %d and all earlier ones marked as compacted, so that watchers start over",
+			s.bump)
 	} else if !v.Safe {
-		add("revisions of lost writes will be used again; --bump-revision %d makes clients that keep running start over", quorumloss.DefaultBump)
+		add("revisions of lost writes will be used again; "+
+			"--bump-revision %d makes clients that keep running start over", quorumloss.DefaultBump)
 	}
 	return lines
 }
@@ -138,20 +142,23 @@ func printRecovered(p *cmdline.Printer, r *recoveryResult) error {
 	}
 	fmt.Fprintf(&b, "\nDone. %s is the only member of cluster %x.\n", self.Label(), self.Cluster)
 	if r.Revision != r.LastRevision {
-		fmt.Fprintf(&b, "It has the writes up to revision %d, and goes on from revision %d.\n", r.LastRevision, r.Revision)
+		fmt.Fprintf(&b, "It has the writes up to revision %d, and goes on from revision %d.\n",
+			r.LastRevision, r.Revision)
 	}
 	if r.backup != "" {
 		fmt.Fprintf(&b, "A backup of its directory is in %s.\n", r.backup)
 	}
 	b.WriteString("Next steps:\n")
 	if len(r.Removed) > 0 {
-		fmt.Fprintf(&b, "  - move the old data directories of %s aside, and never start a server on them again\n", membership.Labels(r.Removed))
+		fmt.Fprintf(&b, "  - move the old data directories of %s aside, and never start a server on them again\n",
+			membership.Labels(r.Removed))
 	}
 	flags := "its usual flags"
 	if self.Replica {
 		flags += ", without \"join\" and --read-replica"
 	}
-	fmt.Fprintf(&b, "  - start %s with %s: keelson --name %s --data-dir %s", self.Label(), flags, self.Label(), r.place.Path)
+	fmt.Fprintf(&b, "  - start %s with %s: keelson --name %s --data-dir %s",
+		self.Label(), flags, self.Label(), r.place.Path)
 	if r.place.WALDir != "" {
 		fmt.Fprintf(&b, " --wal-dir %s", r.place.WALDir)
 	}

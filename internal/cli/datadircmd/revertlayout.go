@@ -18,10 +18,12 @@ func revertLayoutCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "revert-layout --data-dir DIR",
 		Short: "Prepare the data directory of a stopped member for the rollback of an upgrade",
-		Long: fmt.Sprintf("Builds up to feature level %d keep their files directly in the data directory, and do not start after this\n"+
+		Long: fmt.Sprintf("Builds up to feature level %d keep their files directly in the data directory, "+
+			"and do not start after this\n"+
 			"release has moved them into DIR/member. This command moves them back. It copies nothing, and can be\n"+
 			"repeated after an interruption. The next start of this release moves them into DIR/member again.\n\n"+
-			"An upgrade can be rolled back as long as one member of the cluster has never run this release.", datadir.FlatLevel),
+			"An upgrade can be rolled back as long as one member of the cluster has never run this release.",
+			datadir.FlatLevel),
 		Example: "  keelson revert-layout --data-dir /var/lib/keelson/default.keelson",
 		Args:    cmdline.ArgumentCount(0, 0),
 	}
@@ -32,10 +34,12 @@ func revertLayoutCommand() *cobra.Command {
 		if d.Path == "" {
 			return cmdline.UsageErrorf("--data-dir is missing")
 		}
-		if d.FS, err = cmdline.EncryptedDisk(c, vfs.Default); err != nil {
+		d.FS, err = cmdline.EncryptedDisk(c, vfs.Default)
+		if err != nil {
 			return err
 		}
-		if err = checkFlatLevel(d); err == nil {
+		err = checkFlatLevel(d)
+		if err == nil {
 			err = d.Revert()
 		}
 		if err != nil {
@@ -61,8 +65,10 @@ func checkFlatLevel(d datadir.Dir) error {
 		return err
 	}
 	if view.Level > datadir.FlatLevel {
-		return fmt.Errorf("its cluster has reached feature level %d, which builds with the earlier layout do not support, and nothing was changed: "+
-			"to go back, save a snapshot with \"etcdctl snapshot save\" and restore it with the earlier build", view.Level)
+		return fmt.Errorf("its cluster has reached feature level %d, "+
+			"which builds with the earlier layout do not support, and nothing was changed: "+
+			"to go back, save a snapshot with \"etcdctl snapshot save\" and restore it with the earlier build",
+			view.Level)
 	}
 	return nil
 }

@@ -119,7 +119,8 @@ func (p *Printer) commandLine(op command.Op) string {
 		}
 		return line
 	case *command.Update:
-		return fmt.Sprintf("update %s if its revision is %d: %d bytes, as a delta of %d", p.quote(op.Key), op.Mod, op.Length, len(op.Delta))
+		return fmt.Sprintf("update %s if its revision is %d: %d bytes, as a delta of %d",
+			p.quote(op.Key), op.Mod, op.Length, len(op.Delta))
 	case *pb.DeleteRangeRequest:
 		if len(op.RangeEnd) == 0 {
 			return "delete " + p.quote(op.Key)

@@ -157,7 +157,11 @@ func (p *Printer) records(e *storage.Engine) error {
 			return fmt.Sprintf("%s at %d.%d deleted", p.quote(user), rev, sub)
 		}
 		kv := new(mvccpb.KeyValue)
-		if record, err := new(storage.Resolver).Record(e, value); err != nil || proto.Unmarshal(record, kv) != nil {
+		record, err := new(storage.Resolver).Record(e, value)
+		if err != nil {
+			return ""
+		}
+		if err := proto.Unmarshal(record, kv); err != nil {
 			return ""
 		}
 		line := fmt.Sprintf("%s at %d.%d = %s, created %d, version %d", p.quote(user), rev, sub, p.quote(kv.Value), kv.CreateRevision, kv.Version)

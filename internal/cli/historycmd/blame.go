@@ -73,7 +73,9 @@ func blameCommand() *cobra.Command {
 }
 
 // versions requests versions of a key, newest first.
-func versions(ctx context.Context, x *cmdline.Connection, r *keelsonpb.VersionsRequest) (*keelsonpb.VersionsResponse, error) {
+func versions(
+	ctx context.Context, x *cmdline.Connection, r *keelsonpb.VersionsRequest,
+) (*keelsonpb.VersionsResponse, error) {
 	return callHistory(ctx, x, r, keelsonpb.HistoryClient.Versions)
 }
 
@@ -109,7 +111,9 @@ func blameKeys(ctx context.Context, x *cmdline.Connection, prefix string, limit 
 
 // blameLines returns the last change of a key, and the change that wrote each line of its value. There are no lines if the
 // key was deleted or its value is not text.
-func blameLines(ctx context.Context, x *cmdline.Connection, key string) (last *keelsonpb.Version, _ []blamedLine, err error) {
+func blameLines(
+	ctx context.Context, x *cmdline.Connection, key string,
+) (last *keelsonpb.Version, _ []blamedLine, err error) {
 	var b *lineBlamer
 	var writers managers
 	for before := int64(0); ; {
@@ -136,7 +140,8 @@ func blameLines(ctx context.Context, x *cmdline.Connection, key string) (last *k
 	}
 }
 
-// managers finds the field manager that wrote each version of a Kubernetes object. It gets the versions one by one, the newest first.
+// managers finds the field manager that wrote each version of a Kubernetes object. The caller adds the versions one by
+// one, newest first, so a version's manager is known once its predecessor has been added.
 type managers struct {
 	byRevision map[int64]string
 	oldest     *keelsonpb.Version

@@ -44,7 +44,8 @@ func printBlameTable(p *cmdline.Printer, last string, n int, line func(int) blam
 	fmt.Fprintf(t, "REVISION\tTIME\tAUTHOR\t%s\n", last)
 	for i := range n {
 		l := line(i)
-		row(t, []string{fmt.Sprint(l.change.Kv.ModRevision), timeOf(l.change), authorFor(l.change, l.manager)}, []string{l.text})
+		cells := []string{fmt.Sprint(l.change.Kv.ModRevision), timeOf(l.change), authorFor(l.change, l.manager)}
+		row(t, cells, []string{l.text})
 	}
 	_ = t.Flush() // writing to memory does not fail
 	return p.Text(b.String())

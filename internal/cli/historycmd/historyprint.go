@@ -37,7 +37,8 @@ func authorOf(v *keelsonpb.Version) string {
 	return cmdline.Cell(v.Author + ", " + v.Address)
 }
 
-// authorOfChange is authorOf with the field manager of a Kubernetes object, because the author of those is always the API server.
+// authorOfChange is like authorOf, but adds the field manager of a Kubernetes object. The author alone says little
+// there, because it is always the API server.
 func authorOfChange(before, after *keelsonpb.Version) string {
 	return authorFor(after, kubeobject.Manager(before.GetKv().GetValue(), after.Kv.Value, time.UnixMilli(after.TimeMs)))
 }
@@ -126,7 +127,8 @@ func printChanges(p *cmdline.Printer, out *keelsonpb.ChangesResponse) error {
 		if out.From > out.To {
 			last = c.Before
 		}
-		row(t, []string{cmdline.Printable(c.Key), fmt.Sprint(last.GetKv().GetModRevision()), timeOf(last), authorOf(last)}, describeChange(c.Before, c.After))
+		row(t, []string{cmdline.Printable(c.Key), fmt.Sprint(last.GetKv().GetModRevision()), timeOf(last),
+			authorOf(last)}, describeChange(c.Before, c.After))
 	}
 	_ = t.Flush() // writing to memory does not fail
 	printUnknown(&b, out.Unknown)
@@ -135,14 +137,15 @@ func printChanges(p *cmdline.Printer, out *keelsonpb.ChangesResponse) error {
 
 func printUnknown(b *strings.Builder, prefixes [][]byte) {
 	for _, prefix := range prefixes {
-		fmt.Fprintf(b, "Not compared: keys that begin with %s, because the server did not keep all of their history (--history-retention, or a purge).\n", cmdline.Printable(prefix))
+		fmt.Fprintf(b, "Not compared: keys that begin with %s, because the server did not keep all of their history "+
+			"(--history-retention, or a purge).\n", cmdline.Printable(prefix))
 	}
 }
 
 // maxPrintedKeys is how many keys of an undo are printed for people (count).
 const maxPrintedKeys = 100
 
-// Undone is what an undo or a restore of keys changes, or has changed.
+// Undone is the plan or the result of an undo, or of a restore of keys from a backup.
 type Undone struct {
 	*keelsonpb.UndoResponse
 	From    *Moment // what keys are restored to; nil for an undo
@@ -153,7 +156,7 @@ type Undone struct {
 type Moment struct {
 	backup.Reached
 	Before *ChangeEntry // nil without --before
-	Fixed  bool         // the same command would name the same moment again
+	Fixed  bool         // repeating the command would select the same moment
 	Again  string       // how to repeat the restore
 }
 
@@ -170,7 +173,8 @@ func (u *Undone) summary() string {
 			changed++
 		}
 	}
-	text := fmt.Sprintf("Since revision %d%s these keys have changed: %d deleted, %d changed, %d created.\n", u.From.Revision, cmdline.WrittenAt(u.From.Time), deleted, changed, created)
+	text := fmt.Sprintf("Since revision %d%s these keys have changed: %d deleted, %d changed, %d created.\n",
+		u.From.Revision, cmdline.WrittenAt(u.From.Time), deleted, changed, created)
 	if u.Skipped > 0 {
 		text += fmt.Sprintf("Left alone, because they exist: %d more keys that have changed.\n", u.Skipped)
 	}
@@ -186,7 +190,8 @@ func PrintUndo(p *cmdline.Printer, out *Undone) error {
 	t := cmdline.Table(&b)
 	switch {
 	case len(out.Keys) == 0 && out.From != nil:
-		fmt.Fprintf(&b, "There is nothing to restore: these keys are as they were at revision %d%s.\n", out.From.Revision, strings.TrimSuffix(cmdline.WrittenAt(out.From.Time), ","))
+		fmt.Fprintf(&b, "There is nothing to restore: these keys are as they were at revision %d%s.\n",
+			out.From.Revision, strings.TrimSuffix(cmdline.WrittenAt(out.From.Time), ","))
 	case len(out.Keys) == 0:
 		fmt.Fprintln(&b, "There is nothing to undo: these keys are as they were before.")
 	default:
@@ -230,7 +235,8 @@ func printUndoJSON(p *cmdline.Printer, out *Undone) error {
 		Until   string       `json:"last_write,omitempty"`
 		Before  *ChangeEntry `json:"before,omitempty"`
 		Skipped int          `json:"skipped,omitempty"`
-	}{kvhttp.NewUndone(out.UndoResponse), int64(out.From.Revision), cmdline.FormatTime(out.From.Time), out.From.Before, out.Skipped})
+	}{kvhttp.NewUndone(out.UndoResponse), int64(out.From.Revision), cmdline.FormatTime(out.From.Time), out.From.Before,
+		out.Skipped})
 }
 
 // ChangeEntry is the change that --before has found, in JSON.

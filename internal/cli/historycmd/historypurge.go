@@ -18,7 +18,8 @@ import (
 const (
 	// defaultPurgeWait is how long "keelson history purge" waits for the members without --wait.
 	defaultPurgeWait = 5 * time.Minute
-	// purgePollInterval is the time between two questions whether the members have finished.
+	// purgePollInterval is how often the command asks whether the members have finished. A shorter one reports the end
+	// sooner and sends more requests.
 	purgePollInterval = 250 * time.Millisecond
 )
 
@@ -28,7 +29,7 @@ type purger struct {
 	wait                 time.Duration
 }
 
-// purgeResult is what a purge removes, or has removed.
+// purgeResult is the plan or the result of a purge.
 type purgeResult struct {
 	Done            bool     `json:"done"`
 	Revision        int64    `json:"revision"`
@@ -39,7 +40,7 @@ type purgeResult struct {
 	Unfinished      []string `json:"unfinished,omitempty"`
 	Remains         []string `json:"remains,omitempty"` // where the versions may still be
 
-	keys string // for people
+	keys string // names the purged keys in messages
 }
 
 func purgeCommand() *cobra.Command {
@@ -48,9 +49,12 @@ func purgeCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "purge KEY",
 		Short: "Remove the past versions of keys from all members",
-		Long: "Remove the past versions of a key from the history and from the files of all members. The current value stays.\n" +
-			"If etcd's API still serves a past version, all keys are compacted up to the revision that replaced it. The command\n" +
-			"asks for confirmation, waits for every member, and names what may still hold the versions, such as backups.",
+		Long: "Remove the past versions of a key from the history and from the files of all members. " +
+			"The current value stays.\n" +
+			"If etcd's API still serves a past version, all keys are compacted up to the revision that replaced it. " +
+			"The command\n" +
+			"asks for confirmation, waits for every member, and names what may still hold the versions, " +
+			"such as backups.",
 		Example: "  keelson history purge app/password\n" +
 			"  keelson history purge --prefix /registry/secrets/ --yes",
 		Args: func(c *cobra.Command, args []string) error {
@@ -88,8 +92,11 @@ func (p *purger) run(c *cobra.Command, x *cmdline.Connection, key string) error 
 		return err
 	}
 	result := &purgeResult{
-		Revision: plan.Revision, CompactRevision: plan.CompactRevision, PastVersions: plan.PastVersions, CurrentKeys: plan.CurrentKeys,
-		keys: fmt.Sprintf("the key %q", key),
+		Revision:        plan.Revision,
+		CompactRevision: plan.CompactRevision,
+		PastVersions:    plan.PastVersions,
+		CurrentKeys:     plan.CurrentKeys,
+		keys:            fmt.Sprintf("the key %q", key),
 	}
 	if p.prefix {
 		result.keys = fmt.Sprintf("the keys that begin with %q", key)
@@ -108,27 +115,32 @@ func (p *purger) run(c *cobra.Command, x *cmdline.Connection, key string) error 
 			return err
 		}
 	}
-	r.DryRun, r.Revision = false, plan.Revision // no later version, and no further compaction, than was confirmed
+	// Fixing the revision keeps the purge from removing or compacting more than the user has confirmed.
+	r.DryRun, r.Revision = false, plan.Revision
 	started, err := callHistory(c.Context(), x, r, keelsonpb.HistoryClient.Purge)
 	if err != nil {
 		return err
 	}
 	if err := p.await(c.Context(), x, started.Purge, result); err != nil {
-		return fmt.Errorf("the purge has started, but it is not known whether it has finished; run the command again: %w", x.Explain(err))
+		return fmt.Errorf("the purge has started, but it is not known whether it has finished; "+
+			"run the command again: %w", x.Explain(err))
 	}
 	if err := x.Out.Result(result.outcome(), result); err != nil || result.Done {
 		return err
 	}
-	return cmdline.ExplainedError("the purge has not finished within %v (--wait), so the versions may still be held by: %s. It goes on by itself, on a "+
-		"stopped member when that starts; a member's log says what it waits for. Run the command again to see it finish", p.wait, strings.Join(result.Unfinished, ", "))
+	return cmdline.ExplainedError("the purge has not finished within %v (--wait), "+
+		"so the versions may still be held by: %s. It goes on by itself, on a stopped member when that starts; "+
+		"a member's log says what it waits for. Run the command again to see it finish",
+		p.wait, strings.Join(result.Unfinished, ", "))
 }
 
-// await fills a result with the progress of a purge, until it is done or the time is over. A member does not answer while it
-// elects a leader or installs a snapshot, so only the last error counts.
+// await polls the progress of a purge into result, until the purge is done or --wait has passed. It returns only the
+// error of the last poll, because a member does not answer while it elects a leader or installs a snapshot.
 func (p *purger) await(ctx context.Context, x *cmdline.Connection, purge uint64, result *purgeResult) error {
 	end := time.Now().Add(p.wait)
 	for range ctxtime.Rounds(ctx, purgePollInterval) {
-		status, err := callHistory(ctx, x, &keelsonpb.PurgeStatusRequest{Purge: purge}, keelsonpb.HistoryClient.PurgeStatus)
+		request := &keelsonpb.PurgeStatusRequest{Purge: purge}
+		status, err := callHistory(ctx, x, request, keelsonpb.HistoryClient.PurgeStatus)
 		if err == nil {
 			result.record(status)
 		}
@@ -145,7 +157,8 @@ func (r *purgeResult) record(status *keelsonpb.PurgeStatusResponse) {
 		name := "member " + terminal.Escape(cmp.Or(p.Name, cmdline.Hex(p.MemberId)))
 		if p.MemberId == 0 {
 			name = "the datastore"
-			r.Remains = append(r.Remains, "the database's own files, write-ahead log, replicas and backups, which keep deleted rows: rewrite its files "+
+			r.Remains = append(r.Remains, "the database's own files, write-ahead log, replicas and backups, "+
+				"which keep deleted rows: rewrite its files "+
 				"with VACUUM FULL (PostgreSQL) or with VACUUM and PRAGMA wal_checkpoint(TRUNCATE) (SQLite)",
 				"the table history of --datastore-tables, until a leader with that flag has removed the compacted rows")
 		}
@@ -155,21 +168,27 @@ func (r *purgeResult) record(status *keelsonpb.PurgeStatusResponse) {
 			r.Unfinished = append(r.Unfinished, name)
 		}
 		for _, dir := range p.Copies {
-			r.Remains = append(r.Remains, fmt.Sprintf("%s on %s: an earlier copy of the data", terminal.Escape(dir), name))
+			r.Remains = append(r.Remains, fmt.Sprintf("%s on %s: an earlier copy of the data",
+				terminal.Escape(dir), name))
 		}
 	}
 	for _, store := range status.Backups {
-		r.Remains = append(r.Remains, fmt.Sprintf("the continuous backup in %s, until --backup-retention has passed", store))
+		r.Remains = append(r.Remains,
+			fmt.Sprintf("the continuous backup in %s, until --backup-retention has passed", store))
 	}
-	r.Remains = append(r.Remains, "every backup, snapshot and export from before the purge, and the data directories of former members")
+	r.Remains = append(r.Remains,
+		"every backup, snapshot and export from before the purge, and the data directories of former members")
 	r.Done = len(r.Unfinished) == 0
 }
 
 func (r *purgeResult) plan() string {
-	text := fmt.Sprintf("Purge of %s up to revision %d:\n  past versions to remove   %d, and any that are left in files\n  current values that stay  %d",
+	text := fmt.Sprintf("Purge of %s up to revision %d:\n"+
+		"  past versions to remove   %d, and any that are left in files\n"+
+		"  current values that stay  %d",
 		r.keys, r.Revision, r.PastVersions, r.CurrentKeys)
 	if r.CompactRevision > 0 {
-		text += fmt.Sprintf("\nIt compacts ALL keys at revision %d: reads and watches of earlier revisions fail, as after \"etcdctl compact\".", r.CompactRevision)
+		text += fmt.Sprintf("\nIt compacts ALL keys at revision %d: "+
+			"reads and watches of earlier revisions fail, as after \"etcdctl compact\".", r.CompactRevision)
 	}
 	return text
 }

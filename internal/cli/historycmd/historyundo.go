@@ -35,7 +35,9 @@ func actionOf(k *keelsonpb.UndoneKey) undoAction {
 
 // byAction returns the keys in the order of their actions.
 func (u *Undone) byAction() []*keelsonpb.UndoneKey {
-	return slices.SortedStableFunc(slices.Values(u.Keys), func(a, b *keelsonpb.UndoneKey) int { return cmp.Compare(actionOf(a), actionOf(b)) })
+	return slices.SortedStableFunc(slices.Values(u.Keys), func(a, b *keelsonpb.UndoneKey) int {
+		return cmp.Compare(actionOf(a), actionOf(b))
+	})
 }
 
 // totals returns the lines that count the keys of each action, and warn of a partial undo.
@@ -53,26 +55,31 @@ func (u *Undone) totals() string {
 	}
 	text += ".\n"
 	if u.Partial {
-		text += "This undo is partial: the same transaction also changed keys outside of this prefix, which stay as they are.\n"
+		text += "This undo is partial: " +
+			"the same transaction also changed keys outside of this prefix, which stay as they are.\n"
 	}
 	return text
 }
 
 // describeUndone returns the lines that say what happens to a key.
 func describeUndone(k *keelsonpb.UndoneKey) []string {
-	written := fmt.Sprintf("at revision %d, %s, by %s", k.Current.GetKv().GetModRevision(), timeOf(k.Current), authorOf(k.Current))
-	switch action := actionOf(k); {
+	written := fmt.Sprintf("at revision %d, %s, by %s",
+		k.Current.GetKv().GetModRevision(), timeOf(k.Current), authorOf(k.Current))
+	action := actionOf(k)
+	switch {
 	case action == leaveKey:
 		return []string{"left alone: changed again " + written}
 	case action == deleteKey && k.Current.GetTimeMs() != 0:
 		return []string{"deleted (written " + written + ")"}
 	case k.LeaseGone:
-		return append(describeChange(k.Current, k.Restored), "(without its lease, which has ended: the key stays until it is deleted)")
+		return append(describeChange(k.Current, k.Restored),
+			"(without its lease, which has ended: the key stays until it is deleted)")
 	}
 	return describeChange(k.Current, k.Restored)
 }
 
-// selectUndone fills in what the arguments of an undo name: revisions and perhaps a prefix, or the last change of a key.
+// selectUndone fills r from the arguments of an undo. They are either revisions with an optional prefix, or a key,
+// which stands for its last change. A single argument is a key unless it has only digits and separators.
 func selectUndone(ctx context.Context, x *cmdline.Connection, r *keelsonpb.UndoRequest, args []string) (err error) {
 	if len(args) == 1 && strings.Trim(args[0], "0123456789,.-– ") != "" {
 		r.Key = []byte(args[0])
@@ -87,7 +94,8 @@ func selectUndone(ctx context.Context, x *cmdline.Connection, r *keelsonpb.UndoR
 		return nil
 	}
 	first, last, several := strings.Cut(args[0], "-")
-	if r.First, err = parseRevision(first); err == nil && several {
+	r.First, err = parseRevision(first)
+	if err == nil && several {
 		r.Last, err = parseRevision(last)
 	}
 	if len(args) > 1 {

@@ -16,7 +16,8 @@ import (
 	"github.com/keelson-db/keelson/internal/pb/keelsonpb"
 )
 
-// KeysAt returns a range of keys as it was at a time, also if that revision was compacted.
+// KeysAt returns a range of keys as it was at a time. If that revision has been compacted, it reads the current keys
+// and reverses the later changes from the history.
 func KeysAt(ctx context.Context, x *cmdline.Connection, key, end []byte, at time.Time) (*clientv3.GetResponse, error) {
 	rev, err := RevisionBefore(ctx, x, key, end, at.Add(time.Nanosecond))
 	if err != nil {
@@ -31,14 +32,16 @@ func KeysAt(ctx context.Context, x *cmdline.Connection, key, end []byte, at time
 	if !errors.Is(err, rpctypes.ErrCompacted) {
 		return r, err
 	}
-	if r, err = get(0); err != nil {
+	r, err = get(0)
+	if err != nil {
 		return nil, err
 	}
 	keys := map[string]*mvccpb.KeyValue{}
 	for _, kv := range r.Kvs {
 		keys[string(kv.Key)] = kv
 	}
-	if err := takeBack(ctx, x, keys, &keelsonpb.ChangesRequest{Key: key, RangeEnd: end, From: rev, To: r.Header.Revision}); err != nil {
+	since := &keelsonpb.ChangesRequest{Key: key, RangeEnd: end, From: rev, To: r.Header.Revision}
+	if err := takeBack(ctx, x, keys, since); err != nil {
 		return nil, err
 	}
 	r.Kvs = slices.SortedFunc(maps.Values(keys), func(a, b *mvccpb.KeyValue) int { return bytes.Compare(a.Key, b.Key) })
@@ -46,8 +49,10 @@ func KeysAt(ctx context.Context, x *cmdline.Connection, key, end []byte, at time
 	return r, nil
 }
 
-// takeBack turns the keys at the revision r.To into those at r.From.
-func takeBack(ctx context.Context, x *cmdline.Connection, keys map[string]*mvccpb.KeyValue, r *keelsonpb.ChangesRequest) error {
+// takeBack changes keys, which must hold the state at the revision r.To, to the state at r.From.
+func takeBack(
+	ctx context.Context, x *cmdline.Connection, keys map[string]*mvccpb.KeyValue, r *keelsonpb.ChangesRequest,
+) error {
 	for {
 		page, err := callHistory(ctx, x, r, keelsonpb.HistoryClient.Changes)
 		if err != nil {

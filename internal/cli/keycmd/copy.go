@@ -15,9 +15,10 @@ import (
 
 func copyCommand(name, verb string, move bool) *cobra.Command {
 	c := &cobra.Command{
-		Use:     name + " SOURCE DESTINATION",
-		Short:   verb + " a key, or the keys with a prefix",
-		Long:    verb + " keys in one transaction, with their leases. If a destination exists or a key changes meanwhile, nothing happens.",
+		Use:   name + " SOURCE DESTINATION",
+		Short: verb + " a key, or the keys with a prefix",
+		Long: verb + " keys in one transaction, with their leases. " +
+			"If a destination exists or a key changes meanwhile, nothing happens.",
 		Example: "  keelson " + name + " app/a app/b\n  keelson " + name + " --prefix staging/ production/",
 		Args:    cmdline.ArgumentCount(2, 2),
 	}
@@ -54,8 +55,10 @@ func copyCommand(name, verb string, move bool) *cobra.Command {
 			}
 			changes = append(changes, one)
 		}
-		if *prefix { // no key was added to the source
-			changes[0].conditions = append(changes[0].conditions, clientv3.Compare(clientv3.ModRevision(from), "<", sources.revision+1).WithPrefix())
+		if *prefix {
+			// The transaction must also fail if a key has been added under the source prefix since it was read.
+			changes[0].conditions = append(changes[0].conditions,
+				clientv3.Compare(clientv3.ModRevision(from), "<", sources.revision+1).WithPrefix())
 		}
 		revision, err := apply(ctx, x, changes, *inParts)
 		if err != nil {

@@ -22,7 +22,8 @@ func editCommand() *cobra.Command {
 	return cmdline.ClientCommand(&cobra.Command{
 		Use:   "edit KEY",
 		Short: "Edit a value in your editor",
-		Long: "Edit a value in $VISUAL or $EDITOR, or create it. The key keeps its lease. If somebody changes it meanwhile,\n" +
+		Long: "Edit a value in $VISUAL or $EDITOR, or create it. The key keeps its lease. " +
+			"If somebody changes it meanwhile,\n" +
 			"or the write fails, your text stays in a file that the command names.",
 		Example: "  keelson edit app/config",
 		Args:    cmdline.ArgumentCount(1, 1),
@@ -37,7 +38,8 @@ func edit(ctx context.Context, x *cmdline.Connection, key string) error {
 	was := s.keys[key]
 	old := was.GetValue()
 	if kubeobject.Is(old) {
-		return fmt.Errorf("%q is a Kubernetes object, which \"kubectl edit\" changes and \"keelson get KEY -o yaml\" prints", key)
+		return fmt.Errorf("%q is a Kubernetes object, "+
+			"which \"kubectl edit\" changes and \"keelson get KEY -o yaml\" prints", key)
 	}
 	if !utf8.Valid(old) || bytes.IndexByte(old, 0) >= 0 {
 		return fmt.Errorf("the value of %q is binary, and an editor would damage it", key)
@@ -52,7 +54,8 @@ func edit(ctx context.Context, x *cmdline.Connection, key string) error {
 	}
 	value, err := runEditor(ctx, file.Name())
 	if len(old) > 0 && !bytes.Contains(old, []byte("\n")) && bytes.Count(value, []byte("\n")) == 1 {
-		value = bytes.TrimSuffix(bytes.TrimSuffix(value, []byte("\n")), []byte("\r")) // editors end the line
+		// Editors add a final line break, which a one-line value did not have.
+		value = bytes.TrimSuffix(bytes.TrimSuffix(value, []byte("\n")), []byte("\r"))
 	}
 	keys, revision := 0, int64(0)
 	if err == nil && !bytes.Equal(value, old) {
@@ -60,12 +63,14 @@ func edit(ctx context.Context, x *cmdline.Connection, key string) error {
 		revision, err = commit(ctx, x, new(change).write(put(key, string(value), was), was))
 	}
 	if err != nil {
-		return cmdline.ExplainedError("%w\nYour text is in %s; \"keelson history\" shows what the key holds", x.Explain(err), file.Name())
+		return cmdline.ExplainedError("%w\nYour text is in %s; \"keelson history\" shows what the key holds",
+			x.Explain(err), file.Name())
 	}
 	return errors.Join(report(x, keys, revision), os.Remove(file.Name()))
 }
 
-// runEditor returns the content of a file after the user has edited it. An interrupt belongs to the editor and does not end it.
+// runEditor lets the user edit a file and returns its content. Canceling ctx does not kill the editor, because Ctrl+C
+// is the editor's to handle.
 func runEditor(ctx context.Context, path string) ([]byte, error) {
 	editor := cmp.Or(strings.TrimSpace(os.Getenv("VISUAL")), strings.TrimSpace(os.Getenv("EDITOR")))
 	words := []string{"sh", "-c", cmp.Or(editor, "vi") + ` "$1"`, "sh", path}

@@ -11,8 +11,10 @@ import (
 
 func keysCommand() *cobra.Command {
 	c := &cobra.Command{
-		Use: "keys", Short: "Export keys to a YAML or JSON file, and import one", Args: cmdline.RejectUnknownCommand,
-		RunE: func(c *cobra.Command, _ []string) error { return c.Help() },
+		Use:   "keys",
+		Short: "Export keys to a YAML or JSON file, and import one",
+		Args:  cmdline.RejectUnknownCommand,
+		RunE:  func(c *cobra.Command, _ []string) error { return c.Help() },
 	}
 	c.AddCommand(exportCommand(), importCommand())
 	return c
@@ -20,19 +22,24 @@ func keysCommand() *cobra.Command {
 
 func exportCommand() *cobra.Command {
 	c := &cobra.Command{
-		Use: "export PREFIX", Short: "Print the keys with a prefix as YAML, or as JSON with -o json",
-		Long: "Print the keys with a prefix as YAML, or as JSON with -o json. Edit the file and apply it with \"keelson keys import\".\n" +
+		Use:   "export PREFIX",
+		Short: "Print the keys with a prefix as YAML, or as JSON with -o json",
+		Long: "Print the keys with a prefix as YAML, or as JSON with -o json. " +
+			"Edit the file and apply it with \"keelson keys import\".\n" +
 			"Binary values, such as Kubernetes objects, are in Base64; \"keelson get KEY -o yaml\" decodes an object.",
-		Example: "  keelson keys export app/ > app.yaml", Args: cmdline.ArgumentCount(1, 1),
+		Example: "  keelson keys export app/ > app.yaml",
+		Args:    cmdline.ArgumentCount(1, 1),
 	}
 	return cmdline.ClientCommand(c, func(ctx context.Context, x *cmdline.Connection, args []string) error {
 		s, err := read(ctx, x, args[0], true)
 		if err != nil {
 			return err
 		}
-		f, leased := &keyfile.File{Prefix: &args[0], Cluster: s.cluster, Revision: s.revision, Keys: map[string]string{}}, 0
+		f := &keyfile.File{Prefix: &args[0], Cluster: s.cluster, Revision: s.revision, Keys: map[string]string{}}
+		leased := 0
 		for key, kv := range s.keys {
-			if f.Keys[key] = string(kv.Value); kv.Lease != 0 {
+			f.Keys[key] = string(kv.Value)
+			if kv.Lease != 0 {
 				leased++
 			}
 		}

@@ -12,8 +12,9 @@ import (
 	"github.com/keelson-db/keelson/internal/cli/cmdline"
 )
 
-// notePath returns where the user's cache notes the revision at which the file was last imported. With it, the next import of that
-// file tells its own changes from those of others. A lost note only makes an import more cautious.
+// notePath returns the path of a note in the user's cache directory, which holds the revision at which the file was
+// last imported. The note lets the next import of the file tell its own earlier changes from those of other clients.
+// Losing it only makes an import more cautious.
 func (im *importer) notePath() (string, error) {
 	if info, err := os.Stat(im.path); im.path == "-" || err != nil || !info.Mode().IsRegular() {
 		return "", errors.New("it is no regular file")
@@ -40,7 +41,8 @@ func (im *importer) baseRevision(s *snapshot) int64 {
 	return im.file.Revision
 }
 
-// noteImport notes the revision since which the keys of the file are those of the store. applied is 0 if nothing was written.
+// noteImport writes the note of notePath, with the revision since which the store has agreed with the file. applied is
+// the revision of the import's last write, or 0 if it wrote nothing.
 func (im *importer) noteImport(ctx context.Context, x *cmdline.Connection, base, applied int64) error {
 	s, err := current(ctx, x, im.file)
 	if err != nil {

@@ -12,7 +12,8 @@ import (
 	"github.com/keelson-db/keelson/internal/cli/cmdline"
 )
 
-// maxMeasuredBytes is how much a listing reads to add up sizes. Beyond it, the keys of a folder are only counted.
+// maxMeasuredBytes is how much a listing reads in order to add up sizes. Beyond it, the remaining keys of each folder
+// are only counted, which trades exact sizes for a quick listing of a large store.
 const maxMeasuredBytes = 16 << 20
 
 // entry is a key, or a folder with the totals of its keys.
@@ -32,14 +33,17 @@ type listing struct {
 	prefix       string
 	depth, limit int
 	entries      []*entry
-	open         []*entry // those that the last key belongs to
+	open         []*entry // the entries that contain the last key, outermost first
 }
 
 func listCommand(name, short string, depth int) *cobra.Command {
 	var l listing
 	c := &cobra.Command{
-		Use: name + " [PREFIX]", Short: short, Args: cmdline.ArgumentCount(0, 1),
-		Long:    short + ". A folder ends with a slash.\nSizes are those of the values; in a large store, ≥ marks folders that were counted but not read in full.",
+		Use:   name + " [PREFIX]",
+		Short: short,
+		Args:  cmdline.ArgumentCount(0, 1),
+		Long: short + ". A folder ends with a slash.\nSizes are those of the values; " +
+			"in a large store, ≥ marks folders that were counted but not read in full.",
 		Example: "  keelson " + name + " /registry/",
 	}
 	c.Flags().IntVar(&l.depth, "depth", depth, "number of levels")
@@ -60,7 +64,8 @@ func listCommand(name, short string, depth int) *cobra.Command {
 	})
 }
 
-// add counts a key. It returns the folder on the last level that the key is in, if any, and false if the listing is full.
+// add counts a key, which must sort after all earlier ones. It returns the folder on the deepest listed level that
+// contains the key, or "" if the key itself is listed. ok is false if the listing is full.
 func (l *listing) add(key string, size int) (folder string, ok bool) {
 	at := len(l.prefix)
 	if strings.HasPrefix(key[at:], "/") { // "ls app" and "ls" look into app/ and /
@@ -81,7 +86,8 @@ func (l *listing) add(key string, size int) (folder string, ok bool) {
 		shared++
 	}
 	if shared < len(paths) {
-		if l.limit--; l.limit < 0 {
+		l.limit--
+		if l.limit < 0 {
 			return "", false
 		}
 	}
@@ -94,14 +100,17 @@ func (l *listing) add(key string, size int) (folder string, ok bool) {
 		l.entries, l.open = append(l.entries, e), append(l.open, e)
 	}
 	for _, e := range l.open {
-		e.Keys, e.Bytes = e.Keys+1, e.Bytes+int64(size)
+		e.Keys++
+		e.Bytes += int64(size)
 	}
 	return folder, true
 }
 
+// scan adds all keys with the prefix, as of one revision. more reports that the limit has ended the listing early.
 func (l *listing) scan(ctx context.Context, x *cmdline.Connection) (more bool, _ error) {
 	from, end := max(l.prefix, "\x00"), clientv3.GetPrefixRangeEnd(l.prefix)
-	for revision, measured, keys := int64(0), 0, int64(pageKeys); ; {
+	revision, measured, keys := int64(0), 0, int64(pageKeys)
+	for {
 		page, err := get(ctx, x, from, clientv3.WithRange(end), clientv3.WithLimit(keys), clientv3.WithRev(revision))
 		if err != nil {
 			return false, err
@@ -112,10 +121,12 @@ func (l *listing) scan(ctx context.Context, x *cmdline.Connection) (more bool, _
 		folder := ""
 		for _, kv := range page.Kvs {
 			var ok bool
-			if folder, ok = l.add(string(kv.Key), len(kv.Value)); !ok {
+			folder, ok = l.add(string(kv.Key), len(kv.Value))
+			if !ok {
 				return true, nil
 			}
-			from, measured = string(kv.Key)+"\x00", measured+len(kv.Key)+len(kv.Value)
+			from = string(kv.Key) + "\x00"
+			measured += len(kv.Key) + len(kv.Value)
 		}
 		if !page.More {
 			return false, nil
@@ -123,15 +134,18 @@ func (l *listing) scan(ctx context.Context, x *cmdline.Connection) (more bool, _
 		if measured < maxMeasuredBytes || folder == "" {
 			continue
 		}
+		// Enough has been measured: count the rest of this folder, skip it, and go on with smaller pages.
 		next := clientv3.GetPrefixRangeEnd(folder)
 		rest, err := get(ctx, x, from, clientv3.WithRange(next), clientv3.WithCountOnly(), clientv3.WithRev(revision))
 		if err != nil {
 			return false, err
 		}
 		for _, e := range l.open {
-			e.Keys, e.AtLeast = e.Keys+rest.Count, e.AtLeast || rest.Count > 0
+			e.Keys += rest.Count
+			e.AtLeast = e.AtLeast || rest.Count > 0
 		}
-		if from, keys = next, pageKeys/10; from == end {
+		from, keys = next, pageKeys/10
+		if from == end {
 			return false, nil
 		}
 	}

@@ -1,5 +1,5 @@
-// Package keycmd has the commands for daily work with keys: ls, tree, edit, cp, mv, and keys export and import. Every write
-// depends on the revisions that the command has read.
+// Package keycmd has the commands for daily work with keys: ls, tree, edit, cp, mv, and keys export and import. Every
+// write is conditional on the revisions that the command has read, so it never overwrites a concurrent change.
 //
 // Goroutines: none. Limits: pageKeys, maxHeldBytes, maxMeasuredBytes, maxNamedConflicts, partChanges and partBytes.
 package keycmd
@@ -20,11 +20,12 @@ import (
 )
 
 const (
-	// pageKeys is the number of keys in one response.
+	// pageKeys is the number of keys in one response. More keys mean fewer round trips and larger responses.
 	pageKeys = 500
 	// maxHeldBytes bounds the keys and values that a command holds in memory.
 	maxHeldBytes = 256 << 20
-	// partChanges and partBytes bound a transaction of --in-parts to what a server accepts by default.
+	// partChanges and partBytes keep a transaction of --in-parts within a server's default limits of 128 operations and
+	// 1.5 MiB. A change has up to two writes and two conditions.
 	partChanges = 60
 	partBytes   = 1 << 20
 )
@@ -41,7 +42,9 @@ func Commands() []*cobra.Command {
 	}
 }
 
-func get(ctx context.Context, x *cmdline.Connection, key string, options ...clientv3.OpOption) (*clientv3.GetResponse, error) {
+func get(
+	ctx context.Context, x *cmdline.Connection, key string, options ...clientv3.OpOption,
+) (*clientv3.GetResponse, error) {
 	ctx, cancel, err := x.Request(ctx)
 	if err != nil {
 		return nil, err
@@ -59,12 +62,14 @@ type snapshot struct {
 
 // read returns a key, or the keys with a prefix.
 func read(ctx context.Context, x *cmdline.Connection, key string, prefix bool) (*snapshot, error) {
-	s, end, held := &snapshot{keys: map[string]*mvccpb.KeyValue{}}, "", 0
+	s := &snapshot{keys: map[string]*mvccpb.KeyValue{}}
+	end, held := "", 0
 	if prefix {
 		key, end = max(key, "\x00"), clientv3.GetPrefixRangeEnd(key)
 	}
 	for {
-		page, err := get(ctx, x, key, clientv3.WithRange(end), clientv3.WithLimit(pageKeys), clientv3.WithRev(s.revision))
+		page, err := get(ctx, x, key, clientv3.WithRange(end), clientv3.WithLimit(pageKeys),
+			clientv3.WithRev(s.revision))
 		if err != nil {
 			return nil, err
 		}
@@ -72,11 +77,13 @@ func read(ctx context.Context, x *cmdline.Connection, key string, prefix bool) (
 			s.cluster, s.revision = cmdline.Hex(page.Header.ClusterId), page.Header.Revision
 		}
 		for _, kv := range page.Kvs {
-			s.keys[string(kv.Key)], key = kv, string(kv.Key)+"\x00"
+			s.keys[string(kv.Key)] = kv
+			key = string(kv.Key) + "\x00"
 			held += len(kv.Key) + len(kv.Value)
 		}
 		if held > maxHeldBytes {
-			return nil, fmt.Errorf("these keys are larger than the limit of %s: name a longer prefix", cmdline.HumanBytes(maxHeldBytes))
+			return nil, fmt.Errorf("these keys are larger than the limit of %s: name a longer prefix",
+				cmdline.HumanBytes(maxHeldBytes))
 		}
 		if !page.More {
 			return s, nil
@@ -91,9 +98,10 @@ type change struct {
 	bytes      int
 }
 
-// write adds a write to a key that must still be as it was read; nil if it did not exist.
+// write adds a write, on the condition that its key is still as it was read. was is nil if the key did not exist.
 func (c *change) write(op clientv3.Op, was *mvccpb.KeyValue) *change {
-	c.writes, c.bytes = append(c.writes, op), c.bytes+len(op.ValueBytes())+2*len(op.KeyBytes())
+	c.writes = append(c.writes, op)
+	c.bytes += len(op.ValueBytes()) + 2*len(op.KeyBytes()) // the condition repeats the key
 	return c.require(string(op.KeyBytes()), was)
 }
 
@@ -102,7 +110,7 @@ func (c *change) require(key string, was *mvccpb.KeyValue) *change {
 	return c
 }
 
-// put returns a write with the lease of another version.
+// put returns a write that attaches the key to the same lease as like, which may be nil.
 func put(key, value string, like *mvccpb.KeyValue) clientv3.Op {
 	return clientv3.OpPut(key, value, clientv3.WithLease(clientv3.LeaseID(like.GetLease())))
 }
@@ -110,7 +118,8 @@ func put(key, value string, like *mvccpb.KeyValue) clientv3.Op {
 func commit(ctx context.Context, x *cmdline.Connection, changes ...*change) (revision int64, _ error) {
 	var all change
 	for _, c := range changes {
-		all.conditions, all.writes = append(all.conditions, c.conditions...), append(all.writes, c.writes...)
+		all.conditions = append(all.conditions, c.conditions...)
+		all.writes = append(all.writes, c.writes...)
 	}
 	ctx, cancel, err := x.Request(ctx)
 	if err != nil {
@@ -128,7 +137,8 @@ func commit(ctx context.Context, x *cmdline.Connection, changes ...*change) (rev
 }
 
 func inPartsFlag(c *cobra.Command) *bool {
-	return c.Flags().Bool("in-parts", false, "use several transactions, for more keys than fit into one; clients see the states in between")
+	return c.Flags().Bool("in-parts", false,
+		"use several transactions, for more keys than fit into one; clients see the states in between")
 }
 
 // apply commits changes in one transaction, or in parts, and returns the revision of the last.
@@ -136,17 +146,21 @@ func apply(ctx context.Context, x *cmdline.Connection, changes []*change, inPart
 	for done := 0; done < len(changes); {
 		end := done + 1
 		for size := changes[done].bytes; end < len(changes); end++ {
-			if size += changes[end].bytes; inParts && (size > partBytes || end-done == partChanges) {
+			size += changes[end].bytes
+			if inParts && (size > partBytes || end-done == partChanges) {
 				break
 			}
 		}
 		revision, err = commit(ctx, x, changes[done:end]...)
-		tooLarge := errors.Is(err, rpctypes.ErrTooManyOps) || errors.Is(err, rpctypes.ErrRequestTooLarge) || status.Code(err) == codes.ResourceExhausted
+		tooLarge := errors.Is(err, rpctypes.ErrTooManyOps) || errors.Is(err, rpctypes.ErrRequestTooLarge) ||
+			status.Code(err) == codes.ResourceExhausted
 		switch {
 		case err != nil && done > 0:
-			return 0, fmt.Errorf("stopped after the first %d of %d keys, which stay changed: %w", done, len(changes), x.Explain(err))
+			return 0, fmt.Errorf("stopped after the first %d of %d keys, which stay changed: %w",
+				done, len(changes), x.Explain(err))
 		case tooLarge && !inParts:
-			return 0, fmt.Errorf("nothing was changed: %d keys do not fit into one transaction (the server's --max-txn-ops and "+
+			return 0, fmt.Errorf("nothing was changed: "+
+				"%d keys do not fit into one transaction (the server's --max-txn-ops and "+
 				"--max-request-bytes); --in-parts uses several, which is not atomic: %w", len(changes), err)
 		case errors.Is(err, errChanged):
 			return 0, fmt.Errorf("nothing was changed: %w; run the command again", err)

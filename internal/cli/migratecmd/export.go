@@ -46,7 +46,8 @@ func exportCommand() *cobra.Command {
 			"  keelson export --data-dir n1.keelson --data-dir n2.keelson --to exported",
 		Args: func(_ *cobra.Command, args []string) error {
 			if len(args) > 0 {
-				return cmdline.UsageErrorf("wrong number of arguments: this command takes --data-dir DIR --to DIR; for a file of keys, use \"keelson keys export PREFIX\"")
+				return cmdline.UsageErrorf("wrong number of arguments: this command takes --data-dir DIR --to DIR; " +
+					"for a file of keys, use \"keelson keys export PREFIX\"")
 			}
 			return nil
 		},
@@ -58,14 +59,16 @@ func exportCommand() *cobra.Command {
 	return cmdline.PrintingCommand(c, func(out *cmdline.Printer, _ []string) (err error) {
 		switch {
 		case len(from.Data) == 0 || o.To == "":
-			return cmdline.UsageErrorf("give the data directories of stopped members with --data-dir, and the directory to write with --to")
+			return cmdline.UsageErrorf("give the data directories of stopped members with --data-dir, " +
+				"and the directory to write with --to")
 		case !slices.Contains(releases, o.Release):
 			return cmdline.UsageErrorf("unsupported --version %s: use %s", o.Release, strings.Join(releases, " or "))
 		}
 		if err := from.Check(); err != nil {
 			return err
 		}
-		if o.FS, err = cmdline.EncryptedDisk(c, o.FS); err != nil {
+		o.FS, err = cmdline.EncryptedDisk(c, o.FS)
+		if err != nil {
 			return err
 		}
 		o.From, o.To = from.DataDirs(o.FS), filepath.Clean(o.To)

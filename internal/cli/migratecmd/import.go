@@ -47,25 +47,31 @@ func importCommand() *cobra.Command {
 	c.RunE = func(c *cobra.Command, args []string) error {
 		if len(online.conn.Endpoints) > 0 {
 			if check || len(args) > 0 {
-				return cmdline.UsageErrorf("--from copies a running etcd, and --check DIR checks the directory of a stopped one: use only one of them")
+				return cmdline.UsageErrorf("--from copies a running etcd, " +
+					"and --check DIR checks the directory of a stopped one: use only one of them")
 			}
 			return online.run(c, output)
 		}
 		if len(args) == 0 {
-			return cmdline.UsageErrorf("give the directory of a stopped etcd with --check, or the URL of a running one with --from")
+			return cmdline.UsageErrorf("give the directory of a stopped etcd with --check, " +
+				"or the URL of a running one with --from")
 		}
 		if !check {
-			return cmdline.UsageErrorf("a server imports the directory when it is started on it: run keelson --data-dir %s, or add --check to see first what it would import; "+
+			return cmdline.UsageErrorf("a server imports the directory when it is started on it: "+
+				"run keelson --data-dir %s, or add --check to see first what it would import; "+
 				"for a file of keys, use \"keelson keys import\"", args[0])
 		}
 		out, err := cmdline.PrinterFor(c, output)
 		if err != nil {
 			return err
 		}
-		if content, err := (datadir.Dir{FS: vfs.Default, Path: args[0], WALDir: walDir}).Content(); err != nil {
+		content, err := datadir.Dir{FS: vfs.Default, Path: args[0], WALDir: walDir}.Content()
+		if err != nil {
 			return fmt.Errorf("%s cannot be imported: %w", args[0], err)
-		} else if content == datadir.Member || content == datadir.Flat {
-			return cmdline.UsageErrorf("%s holds the data of Keelson, which needs no import: run keelson --data-dir %[1]s", args[0])
+		}
+		if content == datadir.Member || content == datadir.Flat {
+			return cmdline.UsageErrorf("%s holds the data of Keelson, which needs no import: "+
+				"run keelson --data-dir %[1]s", args[0])
 		}
 		s, err := etcdimport.Check(c.Context(), etcdimport.Options{
 			FS: vfs.Default, DataDir: args[0], WALDir: walDir,

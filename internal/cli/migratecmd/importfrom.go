@@ -36,10 +36,14 @@ type onlineImport struct {
 
 func (i *onlineImport) flags(c *cobra.Command) {
 	f := c.Flags()
-	f.StringSliceVar(&i.conn.Endpoints, "from", nil, "client URLs of the running etcd to copy, separated by commas, or the URL of the SQL database of a stopped kine")
-	cmdline.DurationVar(f, &i.conn.Timeout, "command-timeout", cmdline.DefaultTimeout, "time limit of one request to the etcd")
-	cmdline.DurationVar(f, &i.idle, "finish-when-idle", 0, "finish when the etcd has had no writes for this time, such as 10s; 0 waits for Enter")
-	f.BoolVar(&i.partial, partialFlag, false, "go on although the etcd has data that cannot be imported, such as keys of the v2 API")
+	f.StringSliceVar(&i.conn.Endpoints, "from", nil, "client URLs of the running etcd to copy, separated by commas, "+
+		"or the URL of the SQL database of a stopped kine")
+	cmdline.DurationVar(f, &i.conn.Timeout, "command-timeout", cmdline.DefaultTimeout,
+		"time limit of one request to the etcd")
+	cmdline.DurationVar(f, &i.idle, "finish-when-idle", 0,
+		"finish when the etcd has had no writes for this time, such as 10s; 0 waits for Enter")
+	f.BoolVar(&i.partial, partialFlag, false,
+		"go on although the etcd has data that cannot be imported, such as keys of the v2 API")
 	i.conn.Secure.Flags(c)
 	i.DatastoreFlag(c)
 	f.String("name", "default", "name of the new member")
@@ -62,14 +66,17 @@ func (i *onlineImport) run(c *cobra.Command, format string) (err error) {
 	defer func() { err = errors.Join(err, done()) }()
 	if url := kineURL(i.conn.Endpoints); url != "" {
 		others := append(cmdline.EnvironmentFlags(), "finish-when-idle", "command-timeout", partialFlag)
-		if err := cmdline.RefuseFlags(c, others, "has no effect for a SQL database, whose settings are in its URL"); err != nil {
+		err := cmdline.RefuseFlags(c, others, "has no effect for a SQL database, whose settings are in its URL")
+		if err != nil {
 			return err
 		}
 		return (&kineImport{Restorer: &i.Restorer, url: url, stderr: c.ErrOrStderr()}).run(c, out)
 	}
-	i.in, i.stderr, i.BeforeFinish = c.InOrStdin(), c.ErrOrStderr(), i.follow
-	if o := i.Options(); o.CheckEmpty() != nil {
-		return o.CheckEmpty()
+	i.in, i.stderr = c.InOrStdin(), c.ErrOrStderr()
+	i.BeforeFinish = i.follow
+	o := i.Options()
+	if err := o.CheckEmpty(); err != nil {
+		return err
 	}
 	if err := cmdline.ApplyEnvironment(c, os.Getenv); err != nil {
 		return err
@@ -77,7 +84,8 @@ func (i *onlineImport) run(c *cobra.Command, format string) (err error) {
 	if err := i.conn.CheckReachable(); err != nil {
 		return err
 	}
-	if i.conn.Client, err = i.conn.Dial(i.conn.Endpoints); err != nil {
+	i.conn.Client, err = i.conn.Dial(i.conn.Endpoints)
+	if err != nil {
 		return err
 	}
 	defer i.conn.Client.Close()              // a failed close loses nothing
@@ -86,7 +94,8 @@ func (i *onlineImport) run(c *cobra.Command, format string) (err error) {
 		"It does not copy members, alarms and the remaining time of leases. Do not change users or roles until it has finished.")
 	if err := i.fetch(c.Context()); err != nil {
 		if strings.Contains(err.Error(), "snapshot is not supported") {
-			return cmdline.ExplainedError("%w: this is no etcd but most likely kine; stop it and name its database, such as --from postgres://… or --from sqlite:FILE", err)
+			return cmdline.ExplainedError("%w: this is no etcd but most likely kine; "+
+				"stop it and name its database, such as --from postgres://… or --from sqlite:FILE", err)
 		}
 		return i.conn.Explain(fmt.Errorf("fetch a snapshot of the etcd: %w", err))
 	}
@@ -152,7 +161,12 @@ func (i *onlineImport) follow(ctx context.Context) (err error) {
 			f.finish()
 		}()
 	}
-	done, err := liveimport.Run(ctx, t, liveimport.Options{Source: i.conn.Client, Finish: finish, Timeout: i.conn.Timeout, Report: f.report})
+	done, err := liveimport.Run(ctx, t, liveimport.Options{
+		Source:  i.conn.Client,
+		Finish:  finish,
+		Timeout: i.conn.Timeout,
+		Report:  f.report,
+	})
 	if err != nil {
 		return err
 	}

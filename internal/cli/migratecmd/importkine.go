@@ -28,8 +28,9 @@ type kineImport struct {
 }
 
 func (i *kineImport) run(c *cobra.Command, out *cmdline.Printer) (err error) {
-	if o := i.Options(); o.CheckEmpty() != nil {
-		return o.CheckEmpty()
+	o := i.Options()
+	if err := o.CheckEmpty(); err != nil {
+		return err
 	}
 	if i.source, err = kine.Open(c.Context(), i.url); err != nil {
 		return err
@@ -53,7 +54,8 @@ func (i *kineImport) run(c *cobra.Command, out *cmdline.Printer) (err error) {
 func (i *kineImport) compare(ctx context.Context) error {
 	i.EndProgress()
 	o := i.Options()
-	if err := kine.CompareState(storage.Options{FS: o.FS, Dir: o.Dir().StateDir(), Logger: slog.New(slog.DiscardHandler)}, i.read); err != nil {
+	state := storage.Options{FS: o.FS, Dir: o.Dir().StateDir(), Logger: slog.New(slog.DiscardHandler)}
+	if err := kine.CompareState(state, i.read); err != nil {
 		return err
 	}
 	if err := i.source.CheckUnchanged(ctx, i.read); err != nil {

@@ -17,7 +17,8 @@ import (
 // partialFlag lets "import" go on although data would be left out. It has the name of the server's flag.
 const partialFlag = "import-partial"
 
-// checkComplete returns an error if the running etcd has data that the fetched snapshot does not bring along.
+// checkComplete returns an error if the running etcd has data that the import would leave out. With --import-partial it
+// only prints what is left out.
 func (i *onlineImport) checkComplete(ctx context.Context) error {
 	db, err := etcddir.OpenDatabase(i.File)
 	if err != nil {
@@ -32,7 +33,8 @@ func (i *onlineImport) checkComplete(ctx context.Context) error {
 	case errors.Is(err, errV2Denied):
 		omissions = append(omissions, etcddir.Omission{What: "the " + etcddir.V2Keys + ", which has users of its own"})
 	case err != nil:
-		fmt.Fprintf(i.stderr, "Keys of the v2 API are not copied, and it is not known whether the etcd has any: %v.\n", err)
+		fmt.Fprintf(i.stderr, "Keys of the v2 API are not copied, and it is not known whether the etcd has any: %v.\n",
+			err)
 	}
 	omissions.Add(etcddir.V2Keys, keys)
 	if len(omissions) == 0 {
@@ -64,18 +66,21 @@ func (n v2Node) keys() (keys []string) {
 	return keys
 }
 
-// v2Keys returns the sorted keys that the first endpoint that answers lists over the v2 API; none if it lacks that API.
+// v2Keys lists the keys of the v2 API, sorted, at the first endpoint that answers. It returns none if that etcd does
+// not serve the v2 API.
 func v2Keys(ctx context.Context, x *cmdline.Connection) (keys []string, err error) {
 	security, err := x.Secure.TLSConfig()
 	if err != nil {
 		return nil, err
 	}
 	client := &http.Client{
-		Timeout: x.Timeout, Transport: &http.Transport{TLSClientConfig: security, DisableKeepAlives: true},
+		Timeout:       x.Timeout,
+		Transport:     &http.Transport{TLSClientConfig: security, DisableKeepAlives: true},
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 	}
 	for _, endpoint := range x.Endpoints {
-		if keys, err = listV2Keys(ctx, client, cmdline.URLOf(endpoint, security)); err == nil || errors.Is(err, errV2Denied) {
+		keys, err = listV2Keys(ctx, client, cmdline.URLOf(endpoint, security))
+		if err == nil || errors.Is(err, errV2Denied) {
 			break
 		}
 	}
@@ -83,7 +88,8 @@ func v2Keys(ctx context.Context, x *cmdline.Connection) (keys []string, err erro
 }
 
 func listV2Keys(ctx context.Context, client *http.Client, url string) ([]string, error) {
-	request, err := http.NewRequestWithContext(ctx, http.MethodGet, strings.TrimSuffix(url, "/")+"/v2/keys/?recursive=true", nil)
+	target := strings.TrimSuffix(url, "/") + "/v2/keys/?recursive=true"
+	request, err := http.NewRequestWithContext(ctx, http.MethodGet, target, nil)
 	if err != nil {
 		return nil, err
 	}

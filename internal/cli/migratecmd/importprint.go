@@ -36,17 +36,20 @@ func printImportSummary(w io.Writer, s *etcdimport.Summary) error {
 		fmt.Fprintf(t, ", compacted at %d", s.Compact)
 	}
 	fmt.Fprintf(t, "\nleases\t%d\n", s.Leases)
-	fmt.Fprintf(t, "users\t%d, and %d roles, authentication is %s\n", s.Users, s.Roles, map[bool]string{true: "on", false: "off"}[s.Auth])
+	fmt.Fprintf(t, "users\t%d, and %d roles, authentication is %s\n",
+		s.Users, s.Roles, map[bool]string{true: "on", false: "off"}[s.Auth])
 	fmt.Fprintf(t, "alarms\t%d\n", s.Alarms)
 	fmt.Fprintf(t, "log\t%d entries are not in the database yet and will be applied\n", s.Last-s.Index)
 	for _, o := range s.LeftOut {
 		fmt.Fprintf(t, "left out\t%s\n", o)
 	}
 	if len(s.LeftOut) > 0 {
-		fmt.Fprintf(t, "\nThe rest was read in %s. A server imports it only with --%s.\n", s.Took.Round(time.Millisecond), partialFlag)
+		fmt.Fprintf(t, "\nThe rest was read in %s. A server imports it only with --%s.\n",
+			s.Took.Round(time.Millisecond), partialFlag)
 		return t.Flush()
 	}
-	fmt.Fprintf(t, "\nAll of it was read in %s and can be imported. Stop every member of the cluster, then start keelson on their directories.\n",
+	fmt.Fprintf(t, "\nAll of it was read in %s and can be imported. "+
+		"Stop every member of the cluster, then start keelson on their directories.\n",
 		s.Took.Round(time.Millisecond))
 	return t.Flush()
 }

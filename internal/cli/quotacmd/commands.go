@@ -23,7 +23,8 @@ func Command() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "quota",
 		Short: "Limit what a prefix holds, and the requests of a prefix or user",
-		Long: "A full prefix refuses only the writes that would grow it; everybody else goes on. While authentication\n" +
+		Long: "A full prefix refuses only the writes that would grow it; everybody else goes on. " +
+			"While authentication\n" +
 			"is enabled, only root may use these commands.",
 		Args: cmdline.RejectUnknownCommand,
 		RunE: func(c *cobra.Command, _ []string) error { return c.Help() },
@@ -47,7 +48,8 @@ func setCommand() *cobra.Command {
 	f.Var(limitFlag{&r.MaxKeys, "number", parseNumber}, "keys", "most keys")
 	f.Var(limitFlag{&r.MaxReads, "number", parseNumber}, "reads", "most reading requests per second on each member")
 	f.Var(limitFlag{&r.MaxWrites, "number", parseNumber}, "writes", "most writing requests per second on each member")
-	reportOnly := f.Bool("report-only", false, "refuse nothing, and only report; --report-only=false enforces the quota")
+	reportOnly := f.Bool("report-only", false,
+		"refuse nothing, and only report; --report-only=false enforces the quota")
 	return changeCommand(c, r, func() {
 		if f.Changed("report-only") {
 			r.ReportOnly = reportOnly
@@ -65,7 +67,7 @@ func removeCommand() *cobra.Command {
 	return changeCommand(c, &keelsonpb.SetQuotaRequest{Remove: true}, func() {})
 }
 
-// changeCommand completes c as a command that sends r, after complete has read the flags into it.
+// changeCommand turns c into a command that sends r. It first calls complete, which copies remaining flags into r.
 func changeCommand(c *cobra.Command, r *keelsonpb.SetQuotaRequest, complete func()) *cobra.Command {
 	c.Flags().StringVar(&r.User, "for-user", "", "the user, or the name in a client certificate, whose quota it is")
 	return cmdline.ClientCommand(c, func(ctx context.Context, x *cmdline.Connection, args []string) error {
@@ -81,11 +83,13 @@ func changeCommand(c *cobra.Command, r *keelsonpb.SetQuotaRequest, complete func
 		out, err := keelsonpb.NewQuotasClient(x.Client.ActiveConnection()).Set(ctx, r)
 		switch {
 		case status.Code(err) == codes.DeadlineExceeded:
-			return fmt.Errorf(`the quota may have been changed all the same, and a large prefix is counted in the background; see "keelson quota list": %w`, explain(err))
+			return fmt.Errorf("the quota may have been changed all the same, "+
+				`and a large prefix is counted in the background; see "keelson quota list": %w`, explain(err))
 		case err != nil:
 			return explain(err)
 		case out.Quota == nil:
-			return x.Out.Result(fmt.Sprintf("The quota of %v is removed.", quota.SubjectOf(r)), map[string]bool{"removed": true})
+			return x.Out.Result(fmt.Sprintf("The quota of %v is removed.", quota.SubjectOf(r)),
+				map[string]bool{"removed": true})
 		case x.Out.IsJSON():
 			return x.Out.JSON(toJSON(out.Quota))
 		}

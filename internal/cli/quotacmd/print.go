@@ -11,7 +11,7 @@ import (
 	"github.com/keelson-db/keelson/internal/pb/keelsonpb"
 )
 
-// forecastHours is how far ahead a trend says when a prefix will be full.
+// forecastHours is how far ahead the list forecasts when a prefix will be full.
 const forecastHours = 48
 
 // jsonQuota is a quota in JSON output. A limit that is not set is absent.
@@ -50,10 +50,13 @@ func table(quotas []*keelsonpb.Quota) string {
 	for _, q := range quotas {
 		name, bytes, keys, trend := "user "+cmdline.Cell(q.User), "-", "-", "-"
 		if q.User == "" {
-			name, bytes, keys = cmdline.Printable(q.Prefix), use(q.Bytes, q.MaxBytes, cmdline.HumanBytes), use(q.Keys, q.MaxKeys, number)
+			name = cmdline.Printable(q.Prefix)
+			bytes = use(q.Bytes, q.MaxBytes, cmdline.HumanBytes)
+			keys = use(q.Keys, q.MaxKeys, number)
 			trend = growth(q)
 		}
-		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\t%s\n", name, bytes, keys, trend, rate(q.MaxReads), rate(q.MaxWrites), condition(q))
+		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\t%s\n",
+			name, bytes, keys, trend, rate(q.MaxReads), rate(q.MaxWrites), condition(q))
 	}
 	_ = w.Flush() // a strings.Builder takes everything
 	return b.String()
@@ -88,7 +91,7 @@ func growth(q *keelsonpb.Quota) string {
 	return fmt.Sprintf("%s%s/h, %+.0f keys/h", sign, cmdline.HumanBytes(int64(math.Abs(q.BytesPerHour))), q.KeysPerHour)
 }
 
-// hoursLeft returns when a use reaches its limit at its present growth.
+// hoursLeft returns the hours until a limit is reached at the present growth: 0 if it has been, +Inf if it never will.
 func hoursLeft(used, limit int64, perHour float64) float64 {
 	switch {
 	case limit > 0 && used >= limit:
@@ -104,7 +107,8 @@ func condition(q *keelsonpb.Quota) string {
 	if q.ReportOnly {
 		text = "only reported"
 	}
-	switch hours := min(hoursLeft(q.Bytes, q.MaxBytes, q.BytesPerHour), hoursLeft(q.Keys, q.MaxKeys, q.KeysPerHour)); {
+	hours := min(hoursLeft(q.Bytes, q.MaxBytes, q.BytesPerHour), hoursLeft(q.Keys, q.MaxKeys, q.KeysPerHour))
+	switch {
 	case hours == 0:
 		return text + ", full"
 	case q.Counting:
