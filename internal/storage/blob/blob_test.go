@@ -159,6 +159,22 @@ func TestListsAtTheSameTime(t *testing.T) {
 	calls.Wait()
 }
 
+// TestClockAheadRemovesNoUpload lists a directory in which every file is old by this machine's clock.
+func TestClockAheadRemovesNoUpload(t *testing.T) {
+	dir := t.TempDir()
+	upload := filepath.Join(dir, "a"+unfinishedSuffix)
+	if err := os.WriteFile(upload, nil, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if err := os.Chtimes(upload, time.Time{}, time.Now().Add(-2*abandonedAge)); err != nil {
+		t.Fatal(err)
+	}
+	_, err := NewDirectory(dir).List(t.Context(), "", "")
+	if _, missing := os.Stat(upload); err != nil || missing != nil {
+		t.Errorf("%v; the upload: %v", err, missing)
+	}
+}
+
 // TestAbandonedFilesAreRemoved leaves unfinished files as a crash does.
 func TestAbandonedFilesAreRemoved(t *testing.T) {
 	dir := t.TempDir()

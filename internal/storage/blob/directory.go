@@ -257,12 +257,13 @@ func (d *Directory) List(ctx context.Context, prefix, after string) ([]Object, e
 
 func (d *Directory) list(ctx context.Context, w *watchdog, prefix, after string) (list []Object, err error) {
 	start := filepath.Join(d.root, filepath.FromSlash(prefix))
+	var left leftovers
 	err = filepath.WalkDir(start, func(path string, e fs.DirEntry, err error) error {
 		if w.kick(); err == nil {
 			err = context.Cause(ctx)
 		}
 		if err == nil && !e.IsDir() {
-			err = d.visit(path, e, func(o Object) {
+			err = d.visit(path, e, &left, func(o Object) {
 				if o.Name > after {
 					list = append(list, o)
 				}
@@ -273,6 +274,9 @@ func (d *Directory) list(ctx context.Context, w *watchdog, prefix, after string)
 		}
 		return err
 	})
+	if err == nil {
+		err = left.remove(w)
+	}
 	if err != nil {
 		return nil, fmt.Errorf("list the objects in %s: %w", start, err)
 	}
@@ -280,18 +284,46 @@ func (d *Directory) list(ctx context.Context, w *watchdog, prefix, after string)
 	return list, nil
 }
 
-// visit yields the object in a file, or removes the file if a crash has left it unfinished.
-func (d *Directory) visit(path string, e fs.DirEntry, yield func(Object)) error {
+// visit yields the object in a file, unless the file is unfinished.
+func (d *Directory) visit(path string, e fs.DirEntry, left *leftovers, yield func(Object)) error {
 	info, err := e.Info()
-	switch {
-	case err != nil:
+	if err != nil {
 		return err
-	case !strings.HasSuffix(path, unfinishedSuffix):
-		name, err := filepath.Rel(d.root, path)
-		yield(Object{filepath.ToSlash(name), info.Size()})
-		return err
-	case time.Since(info.ModTime()) > abandonedAge:
-		return os.Remove(path)
+	}
+	if info.ModTime().After(left.newest) {
+		left.newest = info.ModTime()
+	}
+	if strings.HasSuffix(path, unfinishedSuffix) {
+		left.files = append(left.files, unfinishedFile{path, info.ModTime()})
+		return nil
+	}
+	name, err := filepath.Rel(d.root, path)
+	yield(Object{filepath.ToSlash(name), info.Size()})
+	return err
+}
+
+// leftovers collects the unfinished files of a listing.
+type leftovers struct {
+	files  []unfinishedFile
+	newest time.Time // the last write to any file
+}
+
+type unfinishedFile struct {
+	path    string
+	written time.Time
+}
+
+// remove removes the files that a crash has left. They must be old by the times of the other files, too: to a member
+// whose clock is ahead, everything that another one is uploading looks old.
+func (l *leftovers) remove(w *watchdog) error {
+	for _, f := range l.files {
+		if min(time.Since(f.written), l.newest.Sub(f.written)) <= abandonedAge {
+			continue
+		}
+		w.kick()
+		if err := os.Remove(f.path); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return err
+		}
 	}
 	return nil
 }
