@@ -51,7 +51,8 @@ type conn struct {
 	values        context.Context // holds the peer, for all calls; set by handshake
 	in            *bufio.Reader
 	framer        *http2.Framer // reads from in and appends to out
-	lastRead      atomic.Int64  // time of the last read, in Unix nanoseconds
+	lastRead      atomic.Int64  // time of the last read, in nanoseconds since opened
+	opened        time.Time     // with a monotonic reading, so that a step of the clock is no silence
 	requestReader requestReader
 	lastCall      *call // the newest call; used only by the reading goroutine
 	resumed       bool  // the current batch of resumer has a task for this connection; used only by its goroutine
@@ -85,7 +86,7 @@ type conn struct {
 
 func newConn(s *Server, raw net.Conn) *conn {
 	c := &conn{
-		server: s, raw: raw, net: raw, calls: map[uint32]*call{},
+		server: s, raw: raw, net: raw, calls: map[uint32]*call{}, opened: time.Now(),
 		initialWindow: defaultWindow, recvWindow: connWindow, maxHeaderList: 1<<32 - 1,
 	}
 	c.out.pool, c.out.window = &s.buffers, defaultWindow
@@ -172,7 +173,7 @@ func (s connReader) Read(b []byte) (int, error) {
 	s.out.Lock()
 	s.out.flushNow()
 	n, err := s.net.Read(b)
-	s.lastRead.Store(time.Now().UnixNano())
+	s.lastRead.Store(int64(time.Since(s.opened)))
 	return n, err
 }
 

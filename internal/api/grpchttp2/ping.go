@@ -29,7 +29,7 @@ func (c *conn) startKeepalive() {
 // answer within Keepalive.Timeout.
 func (c *conn) checkKeepalive() {
 	o := c.server.options.Keepalive
-	heard := time.Unix(0, c.lastRead.Load())
+	heard := c.opened.Add(time.Duration(c.lastRead.Load()))
 	silent := time.Since(heard)
 	c.out.Lock()
 	switch {
