@@ -53,7 +53,7 @@ func SelfSigned(dir string, hosts []string, years uint, log *slog.Logger) (certF
 func selfSign(hosts []string, now time.Time, years uint) (cert, key []byte, err error) {
 	template := x509.Certificate{
 		Subject:               pkix.Name{Organization: []string{"Keelson"}},
-		NotBefore:             now,
+		NotBefore:             time.Unix(0, 0), // a clock that is ahead now must not make it invalid later
 		NotAfter:              now.AddDate(int(years), 0, 0),
 		KeyUsage:              x509.KeyUsageDigitalSignature | x509.KeyUsageCertSign,
 		ExtKeyUsage:           []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth},
