@@ -213,21 +213,9 @@ func revisionAt(ctx context.Context, x *cmdline.Connection, key, end []byte, at 
 	if err != nil {
 		return 0, err
 	}
-	var reason error // why nothing is known about low
-	low, high := int64(0), now.Header.Revision
-	for high-low > 1 {
-		middle := low + (high-low)/2
-		changed, err := changeAfter(ctx, x, key, end, middle, now.Header.Revision)
-		switch {
-		case err != nil && !errors.Is(err, errNotKept):
-			return 0, err
-		case err == nil && changed >= at:
-			high = middle
-		default:
-			low, reason = middle, err
-		}
-	}
-	return high, reason
+	return searchTime(at, now.Header.Revision, func(rev int64) (int64, error) {
+		return changeAfter(ctx, x, key, end, rev, now.Header.Revision)
+	})
 }
 
 // changeAfter returns the time of a change soon after a revision, in milliseconds since 1970, or math.MaxInt64 if there
