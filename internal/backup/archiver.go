@@ -11,6 +11,7 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
+	"github.com/keelson-db/keelson/internal/base/ageclock"
 	"github.com/keelson-db/keelson/internal/base/ctxtime"
 	"github.com/keelson-db/keelson/internal/state"
 	"github.com/keelson-db/keelson/internal/state/command"
@@ -61,6 +62,7 @@ type ArchiverOptions struct {
 	// ReplicaLag returns the age of the oldest write that this member may lack if it is a read replica, or else 0. It may be nil.
 	ReplicaLag func() time.Duration
 	Retention  Retention
+	Clock      *ageclock.Clock // tells the Retention how old objects are
 	Logger     *slog.Logger
 }
 
@@ -239,7 +241,7 @@ func (a *Archiver) stopWriter() {
 
 // warn logs an error of the store, unless another one was logged within warnInterval.
 func (a *Archiver) warn(ctx context.Context, text string, err error) {
-	if now := time.Now(); ctx.Err() == nil && now.Sub(time.Unix(0, a.warned.Load())) >= warnInterval {
+	if now := time.Now(); ctx.Err() == nil && now.Sub(time.Unix(0, a.warned.Load())).Abs() >= warnInterval {
 		a.warned.Store(now.UnixNano())
 		a.o.Logger.Warn(text, "store", a.o.Store.String(), "err", err)
 	}

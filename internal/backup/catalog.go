@@ -180,9 +180,12 @@ func (c *Catalog) isUnusable(name string) bool {
 }
 
 // Proven returns when the backup was last restored and found equal to the cluster; the zero time if it never was.
+// A proof from the future does not count, or no other would be due until then.
 func (c *Catalog) Proven() (at time.Time) {
 	for _, p := range c.proofs {
-		at = latest(at, p.time)
+		if !inFuture(p.time, time.Now()) {
+			at = latest(at, p.time)
+		}
 	}
 	return at
 }
@@ -248,8 +251,12 @@ func (c *Catalog) end() extent {
 	return b.extent()
 }
 
+func comparePositions(a, b state.Position) int {
+	return cmp.Or(cmp.Compare(a.Term, b.Term), cmp.Compare(a.Index, b.Index))
+}
+
 func later(a, b state.Position) state.Position {
-	if cmp.Or(cmp.Compare(a.Term, b.Term), cmp.Compare(a.Index, b.Index)) < 0 {
+	if comparePositions(a, b) < 0 {
 		return b
 	}
 	return a
@@ -292,17 +299,22 @@ func (c *Catalog) Spans() (list []Span) {
 	for _, b := range c.bases {
 		span, end := Span{From: b.time, To: b.time, Bytes: b.size}, b.pos
 		for _, s := range c.chain(b.pos) {
-			span.To, end = latest(span.To, s.time), s.last
+			span.To, end = s.time, s.last // not the latest time, which may come from a wrong clock
 			span.Bytes += s.size
 		}
 		span.To = c.idleUntil(end, span.To)
 		if n := len(list); n > 0 && b.pos.Index <= reached.Index && b.pos.Term <= reached.Term {
-			list[n-1].To = latest(list[n-1].To, span.To)
+			if later(end, reached) == end {
+				list[n-1].To = span.To
+			}
 			list[n-1].Bytes += b.size
 			reached = later(reached, end)
 			continue
 		}
 		list, reached = append(list, span), end
+	}
+	for i, span := range list {
+		list[i].To = latest(span.From, span.To)
 	}
 	return list
 }
@@ -324,7 +336,7 @@ func latest(a, b time.Time) time.Time {
 // returns a Gap.
 func (c *Catalog) plan(t Target) (base, []segment, error) {
 	usable := slices.DeleteFunc(slices.Clone(c.bases), func(b base) bool {
-		return !t.Time.IsZero() && b.time.After(t.Time) || t.Revision > 0 && b.revision > t.Revision
+		return !t.includes(b.extent()) || t.Revision > 0 && b.revision > t.Revision
 	})
 	if len(usable) == 0 {
 		if len(c.bases) == 0 {

@@ -104,7 +104,7 @@ func TestRetentionRules(t *testing.T) {
 		s := segment{first: b.pos.Index + 1, prevTerm: 1, last: b.pos, time: now.Add(day - time.Second)}
 		s.last.Index += 10
 		gone := map[string]bool{}
-		for _, name := range c.expired(r, now) {
+		for _, name := range c.expired(r, stoppedAt(now)) {
 			gone[name] = true
 		}
 		left := new(Catalog)

@@ -3,6 +3,7 @@ package backup
 import (
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/keelson-db/keelson/internal/base/ctxtime"
@@ -52,10 +53,16 @@ func (c *Catalog) lastHeartbeat() (at time.Time) {
 	return at
 }
 
-// oldHeartbeats returns the names of the heartbeats that earlier writers have left.
+// oldHeartbeats returns the names of the heartbeats that earlier writers have left, and of those from the future,
+// which would vouch for a time that has not come yet.
 func (c *Catalog) oldHeartbeats() (names []string) {
-	for _, h := range c.heartbeats[:max(0, len(c.heartbeats)-keptHeartbeats)] {
-		names = append(names, h.name())
+	kept := 0
+	for _, h := range slices.Backward(c.heartbeats) {
+		if kept == keptHeartbeats || inFuture(h.time, time.Now()) {
+			names = append(names, h.name())
+		} else {
+			kept++
+		}
 	}
 	return names
 }

@@ -187,10 +187,10 @@ func TestExpiryAfterRecovery(t *testing.T) {
 	stale := segment{first: 901, prevTerm: 1, last: state.Position{Index: 950, Term: 1}, time: day(1)}
 	needed := segment{first: 502, prevTerm: 2, last: state.Position{Index: 800, Term: 2}, time: day(3)}
 	c := Catalog{bases: []base{recovered, old}, segments: []segment{needed, stale}}
-	if got, want := c.expired(Retention{{Age: time.Hour}}, day(10)), []string{old.name(), stale.name()}; !slices.Equal(got, want) {
+	if got, want := c.expired(Retention{{Age: time.Hour}}, stoppedAt(day(10))), []string{old.name(), stale.name()}; !slices.Equal(got, want) {
 		t.Errorf("expired are %v, want %v", got, want)
 	}
-	if got := c.expired(Retention{{Age: time.Hour}}, day(0)); len(got) != 0 {
+	if got := c.expired(Retention{{Age: time.Hour}}, stoppedAt(day(0))); len(got) != 0 {
 		t.Errorf("expired are %v before the first base", got)
 	}
 }

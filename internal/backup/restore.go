@@ -41,6 +41,9 @@ const applyBytes = 256 << 10
 type Target struct {
 	Time     time.Time // everything that was written up to then, including it; the zero time has no effect
 	Revision mvcc.Rev  // everything up to this revision; 0 has no effect
+
+	// passed is the end of the last object before Time if the times in the backup are out of order, or nil: see locate.
+	passed *state.Position
 }
 
 // String returns the target in words.
@@ -116,6 +119,9 @@ func (c *Catalog) Restore(ctx context.Context, store blob.Store, t Target, o Res
 
 // restoreState restores the state into an empty engine, as the backed up cluster had it.
 func (c *Catalog) restoreState(ctx context.Context, x restorer, t Target, e *storage.Engine, f state.InitialState) (m *state.Machine, r Reached, err error) {
+	if t, err = c.locate(ctx, &x, t); err != nil {
+		return nil, r, err
+	}
 	from, segments, err := c.planWithKeys(ctx, x.store, t)
 	if err != nil {
 		return nil, r, err
@@ -246,6 +252,7 @@ func (x *restorer) applySegments(ctx context.Context, e *storage.Engine, index *
 	var listed state.Position // where the segments were listed again
 	for len(segments) > 0 && (t.Revision == 0 || m.KV().Stats().Rev < t.Revision) {
 		pending, before := pendingEntries{to: u}, m.KV().Stats().Rev
+		u.early = t.passed != nil && t.includes(segments[0].extent())
 		err := x.eachRow(ctx, segments[0].name(), kindLog, pending.add)
 		if reached := u.Applied(); errors.Is(err, blob.ErrNotFound) && reached != listed {
 			// The cluster has merged it since the backup was listed.
@@ -327,6 +334,7 @@ type untilTarget struct {
 	target  Target
 	time    time.Time // of the last entry that was applied
 	reached bool
+	early   bool // the present entries precede the target, whatever their times say
 }
 
 // SetTime implements replication.Machine.
@@ -335,7 +343,7 @@ func (u *untilTarget) SetTime(at int64) {
 	if at == 0 {
 		return
 	}
-	if when := time.UnixMilli(at); !u.target.Time.IsZero() && when.After(u.target.Time) {
+	if when := time.UnixMilli(at); !u.early && !u.target.Time.IsZero() && when.After(u.target.Time) {
 		u.reached = true
 	} else if !u.reached {
 		u.time = when

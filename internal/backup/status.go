@@ -188,6 +188,9 @@ func (h *health) publish(s *survey, revoke bool) {
 	}
 	h.setStored(stored, s.missingSince)
 	h.status.Seen, h.status.MissingKey, h.status.GapFrom, h.status.GapTo = s.seen, s.keys.missing, s.gap.From, s.gap.To
+	if inFuture(h.status.Proven.Round(0), time.Now()) {
+		h.status.Proven = time.Time{} // the clock was corrected
+	}
 	h.status.Proven = latest(h.status.Proven, s.catalog.Proven())
 }
 

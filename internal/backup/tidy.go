@@ -43,7 +43,8 @@ func (w *writer) tidy(ctx context.Context) (failed error) {
 	}
 	// A base whose key is missing does not count as one that is kept: the objects before it may be all that can be restored.
 	usable := s.resumable()
-	names := slices.Concat(usable.expired(w.a.o.Retention, now), c.oldHeartbeats())
+	expired := usable.expired(w.a.o.Retention, w.a.o.Clock.Now)
+	names := slices.Concat(expired, c.oldHeartbeats())
 	for _, group := range usable.mergeable(now.Add(-tidyInterval)) {
 		merged, err := c.merge(ctx, w.store, group)
 		names = append(names, merged...)
@@ -57,6 +58,7 @@ func (w *writer) tidy(ctx context.Context) (failed error) {
 	if len(names) > 0 && !ctxtime.Sleep(ctx, removeDelay) {
 		return failed
 	}
+	w.logRemoval(usable, expired)
 	for _, name := range names {
 		if err := remove(ctx, w.store, c.prefix()+name); err != nil {
 			return errors.Join(failed, err)
@@ -69,7 +71,22 @@ func (w *writer) tidy(ctx context.Context) (failed error) {
 	return errors.Join(failed, w.a.keyring.probe(ctx, c.History, c.needed()))
 }
 
-// mergeable returns groups of segments that follow one another, are small, and end before a time.
+// logRemoval logs the restore points that go with some objects.
+func (w *writer) logRemoval(c *Catalog, names []string) {
+	rest := c.without(names...)
+	gone := rest.unusable[len(c.unusable):]
+	if len(gone) == 0 {
+		return
+	}
+	byTime := func(a, b extent) int { return a.time.Compare(b.time) }
+	w.a.o.Logger.Info("removing restore points of the continuous backup that are older than --backup-retention",
+		"store", w.store.String(),
+		"bases", len(c.bases)-len(rest.bases), "log-objects", len(c.segments)-len(rest.segments),
+		"from", slices.MinFunc(gone, byTime).time, "to", slices.MaxFunc(gone, byTime).time)
+}
+
+// mergeable returns groups of segments that follow one another, are small, and end before a time. A segment at
+// which the time goes back stays alone, so that the names still show it: see locate.
 func (c *Catalog) mergeable(before time.Time) (groups [][]segment) {
 	var group []segment
 	size := int64(0)
@@ -79,11 +96,11 @@ func (c *Catalog) mergeable(before time.Time) (groups [][]segment) {
 		}
 		group, size = nil, 0
 	}
-	for _, s := range c.segments {
+	for i, s := range c.segments {
 		if n := len(group); n > 0 && (s.first != group[n-1].last.Index+1 || s.prevTerm != group[n-1].last.Term || size+s.size > maxLogObjectBytes) {
 			end()
 		}
-		if s.size >= smallBytes || !s.time.Before(before) {
+		if s.size >= smallBytes || !s.time.Before(before) || i > 0 && s.time.Before(c.segments[i-1].time) {
 			end()
 			continue
 		}

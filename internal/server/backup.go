@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/keelson-db/keelson/internal/backup"
+	"github.com/keelson-db/keelson/internal/base/ageclock"
 	"github.com/keelson-db/keelson/internal/base/metrics"
 	"github.com/keelson-db/keelson/internal/pb/keelsonpb"
 	"github.com/keelson-db/keelson/internal/raft/peer"
@@ -18,13 +19,14 @@ import (
 const lastUploadTimeout = 5 * time.Second
 
 // newArchivers returns one Archiver for each store of the continuous backup, and the members' turns by the name of the store.
-func (s *Server) newArchivers() (all []*backup.Archiver, byStore map[string]*backup.Turns) {
+func (s *Server) newArchivers(clock *ageclock.Clock) (all []*backup.Archiver, byStore map[string]*backup.Turns) {
 	members, byStore := s.data.machine.Members(), map[string]*backup.Turns{}
 	for _, store := range s.config.Backups {
 		turns := new(backup.Turns)
 		byStore[store.String()] = turns
 		a := backup.NewArchiver(backup.ArchiverOptions{
 			Store: store, Log: s.backend.entries(), Machine: s.data.machine, Cluster: s.replica, Retention: s.config.BackupRetention, Logger: s.log,
+			Clock: clock,
 			Turn: func() int {
 				return turns.Of(members.LocalID(), membership.ID(s.replica.Status().Leader), members.List())
 			},

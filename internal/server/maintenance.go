@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/keelson-db/keelson/internal/backup"
+	"github.com/keelson-db/keelson/internal/base/ageclock"
 	"github.com/keelson-db/keelson/internal/service/maintenance"
 	"github.com/keelson-db/keelson/internal/storage/datadir"
 	"github.com/keelson-db/keelson/internal/storage/diskspace"
@@ -11,6 +12,7 @@ import (
 
 // maintenanceJobs are the background jobs of this member.
 type maintenanceJobs struct {
+	ageClock           *ageclock.Clock
 	revisionGC         *maintenance.RevisionGC
 	quota              *maintenance.Quota
 	reclaimer          *maintenance.Reclaimer
@@ -35,14 +37,16 @@ func (s *Server) newMaintenanceJobs() maintenanceJobs {
 		Bytes: c.QuotaBackendBytes, AutoClear: c.AlarmSelfClear, Machine: m, Proposer: s.replica, Logger: s.log,
 		Disk: s.env.space, QuorumHasSpace: s.quorumHasSpace,
 	})
-	gc := maintenance.NewRevisionGC(m.KV(), s.metrics.MVCC, s.log)
+	ageClock := s.data.openAgeClock()
+	gc := maintenance.NewRevisionGC(m.KV(), ageClock, s.metrics.MVCC, s.log)
 	lowSpace := func() bool { return quota.LowSpace() || s.env.space.Level() >= diskspace.Short }
-	archivers, turns := s.newArchivers()
+	archivers, turns := s.newArchivers(ageClock)
 	var peers maintenance.PeerHasher
 	if s.cluster != nil {
 		peers = s.cluster
 	}
 	return maintenanceJobs{
+		ageClock:   ageClock,
 		revisionGC: gc,
 		reclaimer:  maintenance.NewReclaimer(maintenance.ReclaimerOptions{Disk: s.env.space, Engine: s.data.engine, Store: m.KV(), GC: gc}),
 		quota:      quota,

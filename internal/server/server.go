@@ -192,7 +192,8 @@ func (s *Server) buildEngine() {
 // openServices opens what the gRPC services need besides the data.
 func (s *Server) openServices(ctx context.Context) (err error) {
 	c := s.config
-	if s.tokens, err = authn.New(authn.Options{Spec: c.AuthToken, SimpleTTL: c.AuthTokenTTL, Cost: c.BcryptCost}); err != nil {
+	tokens := authn.Options{Spec: c.AuthToken, SimpleTTL: c.AuthTokenTTL, Cost: c.BcryptCost, Clocks: s.tokenClocks}
+	if s.tokens, err = authn.New(tokens); err != nil {
 		return fmt.Errorf("open --auth-token: %w", err)
 	}
 	if s.tracing, err = openTracing(ctx, c); err != nil {
@@ -415,7 +416,7 @@ func (s *Server) engineGoroutines(ctx context.Context) []func() error {
 		bind(s.hub.Run), bind(s.lessor.Run), bind(s.services.Run), bind(s.pauses.Run), bind(s.aside.Run),
 		bind(s.budget.Run), bind(s.watchIndexSize), bind(s.offerBackups),
 		bind(s.env.space.Run), bind(s.jobs.reclaimer.Run), bind(s.jobs.reclaimer.RunLimit),
-		bind(s.jobs.revisionGC.Run), bind(s.jobs.quota.Run), bind(s.jobs.compactor.Run),
+		bind(s.jobs.revisionGC.Run), bind(s.jobs.quota.Run), bind(s.jobs.compactor.Run), bind(s.watchClocks),
 		bind(s.jobs.checksumVerifier.Run), bind(s.jobs.levelUpgrader.Run), bind(s.newPurger().Run),
 		bind(s.jobs.consistencyChecker.Run), bind(s.jobs.memoryReleaser.Run), bind(s.jobs.backupVerifier.Run),
 		func() error { return s.config.EncryptionKeys.Run(ctx, s.log) },

@@ -35,6 +35,7 @@ type Machine struct {
 	logID   uint64
 	applied atomic.Pointer[Position]
 	founded atomic.Int64 // see Founded
+	written atomic.Int64 // see LatestTime
 
 	downgrade atomic.Pointer[string]
 	purges    atomic.Pointer[Purges]
@@ -102,6 +103,7 @@ func Open(e *storage.Engine, o mvcc.Options) (*Machine, error) {
 	m.level.Store(v.Level)
 	m.firstTime = v.Founded
 	m.founded.Store(v.Founded)
+	m.written.Store(v.Time)
 	m.setDowngrade(v.Downgrade)
 	if m.leases, err = lease.Open(e); err != nil {
 		return nil, err
@@ -153,9 +155,8 @@ func (m *Machine) LogID() uint64 { return m.logID }
 // identifies a history: two clusters that are founded with the same settings have the same cluster ID.
 func (m *Machine) Founded() int64 { return m.founded.Load() }
 
-// LatestTime returns the time of the latest applied entry that has one (milliseconds since 1970). It must not be called while
-// commands are applied.
-func (m *Machine) LatestTime() int64 { return m.latestTime }
+// LatestTime returns the time of the latest applied entry that has one (milliseconds since 1970).
+func (m *Machine) LatestTime() int64 { return m.written.Load() }
 
 // ConfState returns raft's configuration: voters and learners. The caller must not change it.
 func (m *Machine) ConfState() *raftpb.ConfState { return m.conf.Load() }
@@ -347,6 +348,7 @@ func (m *Machine) Commit(p Position) error {
 	m.marks.publish()
 	m.purges.Store(m.nextPurges)
 	m.founded.Store(m.firstTime)
+	m.written.Store(m.latestTime)
 	// Publish the position last: a reader that sees it also sees the effects of all commands up to it.
 	m.applied.Store(&p)
 	return nil

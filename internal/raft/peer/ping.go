@@ -49,6 +49,7 @@ func (r *remote) recordRoundTrip(pong []byte) {
 	r.roundTrip.Observe(took.Seconds())
 	theirs := time.Unix(0, int64(binary.LittleEndian.Uint64(pong[pingBytes:])))
 	difference := time.Since(theirs) - took/2
+	r.clockBehind.Store(int64(difference))
 	if difference.Abs() <= maxClockDifference+took/2 {
 		return
 	}
@@ -56,4 +57,14 @@ func (r *remote) recordRoundTrip(pong []byte) {
 		r.mesh.o.Log.Warn("the clocks of two members differ, and so do the times in their logs", "member", r.name,
 			"difference", difference.String(), "hint", "synchronize the clocks of the machines, for example with NTP")
 	}
+}
+
+// Clocks returns the present time by the clock of each other member, as of its last answer to a ping.
+func (m *Mesh) Clocks() (all []time.Time) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for _, r := range m.remotes {
+		all = append(all, time.Now().Add(-time.Duration(r.clockBehind.Load())))
+	}
+	return all
 }

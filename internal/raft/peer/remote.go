@@ -33,7 +33,8 @@ type remote struct {
 	clockLog  logLimiter // limits the log lines about the member's clock
 	dialLog   logLimiter // limits the log lines about its connections
 
-	askedLevel atomic.Pointer[askedLevel] // see Mesh.stateLevel
+	askedLevel  atomic.Pointer[askedLevel] // see Mesh.stateLevel
+	clockBehind atomic.Int64               // how far the member's clock is behind this one's, in nanoseconds
 
 	mu           sync.Mutex
 	urls         []string

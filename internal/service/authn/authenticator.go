@@ -39,6 +39,9 @@ type Options struct {
 	SimpleTTL time.Duration
 	// Cost is the bcrypt cost of new passwords. If it is not within 4 to 31, the default is 10.
 	Cost int
+	// Clocks returns the present time by the clock of each member that is known, first by the one that stamps new simple
+	// tokens. If it is nil, only this machine's clock counts.
+	Clocks func() []time.Time
 }
 
 // tokenProvider issues and verifies one type of tokens.
@@ -66,7 +69,7 @@ func New(o Options) (*Authenticator, error) {
 			return nil, err
 		}
 	case kindSimple:
-		a.tokens = newSimpleTokens(o.SimpleTTL)
+		a.tokens = newSimpleTokens(o.SimpleTTL, o.Clocks)
 	default:
 		a.tokens = noTokens{}
 	}

@@ -5,6 +5,7 @@ import (
 	"crypto/rand"
 	"encoding/binary"
 	"hash/maphash"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -15,7 +16,8 @@ import (
 // simpleTokens issues and verifies simple tokens, which are signed with the cluster's key.
 type simpleTokens struct {
 	ttl      time.Duration
-	start    time.Time // the time from which last uses are counted, on the monotonic clock
+	start    time.Time          // the time from which last uses are counted, on the monotonic clock
+	clocks   func() []time.Time // see Options.Clocks
 	seed     maphash.Seed
 	verified *lruCache[string, *verifiedToken]
 }
@@ -28,13 +30,16 @@ type verifiedToken struct {
 	lastUse atomic.Int64 // nanoseconds since simpleTokens.start
 }
 
-func newSimpleTokens(ttl time.Duration) *simpleTokens {
+func newSimpleTokens(ttl time.Duration, clocks func() []time.Time) *simpleTokens {
+	if clocks == nil {
+		clocks = func() []time.Time { return []time.Time{time.Now()} }
+	}
 	if ttl <= 0 {
 		ttl = defaultSimpleTTL
 	}
 	// The maximum age is longer than the TTL, so only entries of expired tokens are evicted because of it.
 	return &simpleTokens{
-		ttl: ttl, start: time.Now(), seed: maphash.MakeSeed(),
+		ttl: ttl, start: time.Now(), clocks: clocks, seed: maphash.MakeSeed(),
 		verified: newLRUCache(maxSimpleCacheBytes, ttl+2*lastUseResolution, func(token string, u *verifiedToken) int {
 			return entryBytes + 64 + len(token) + len(u.user)
 		}),
@@ -48,7 +53,8 @@ func (s *simpleTokens) issue(v *rbac.View, u *rbac.User) (string, error) {
 	}
 	var nonce [8]byte
 	_, _ = rand.Read(nonce[:]) // never fails
-	c := simpleClaims{issued: time.Now().UnixNano(), epoch: u.Epoch, nonce: binary.BigEndian.Uint64(nonce[:]), user: u.Name}
+	issued := s.clocks()[0].UnixNano()
+	c := simpleClaims{issued: issued, epoch: u.Epoch, nonce: binary.BigEndian.Uint64(nonce[:]), user: u.Name}
 	token := c.encode(v.Key())
 	if len(token) > maxTokenBytes {
 		return "", errNameTooLong
@@ -76,8 +82,9 @@ func (s *simpleTokens) verify(v *rbac.View, token string, sum uint64, now int64)
 	if !ok {
 		return rbac.Identity{}, ErrInvalidToken
 	}
-	// The token may come from a member whose clock is ahead or behind.
-	if age := time.Now().UnixNano() - c.issued; age > int64(s.ttl) || age < -int64(s.ttl) {
+	// The token does not say which member has issued it, and that member's clock may be wrong.
+	recent := func(by time.Time) bool { return by.Sub(time.Unix(0, c.issued)).Abs() <= s.ttl }
+	if !slices.ContainsFunc(s.clocks(), recent) {
 		return rbac.Identity{}, ErrInvalidToken
 	}
 	use := &verifiedToken{key: v.Key(), user: c.user, epoch: c.epoch}

@@ -191,3 +191,14 @@ func TestIdentifyDoesNotAllocate(t *testing.T) {
 		}
 	}
 }
+
+func TestSimpleTokenOfAMemberWithAWrongClock(t *testing.T) {
+	for _, off := range []time.Duration{time.Hour, -time.Hour} {
+		u, wrong, knowing := newUsers(t), simpleOptions(0), simpleOptions(0)
+		wrong.Clocks = func() []time.Time { return []time.Time{time.Now().Add(off)} }
+		knowing.Clocks = func() []time.Time { return []time.Time{time.Now(), time.Now().Add(off)} }
+		token := login(t, newAuthority(t, wrong), u.view(), "ann", "one")
+		checkValid(t, newAuthority(t, knowing), u.view(), token, "ann", "a member has that clock")
+		checkInvalid(t, newAuthority(t, simpleOptions(0)), u.view(), token, "no member has that clock")
+	}
+}

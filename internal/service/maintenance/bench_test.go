@@ -76,7 +76,7 @@ func (d *diskFixture) compact() {
 
 func (d *diskFixture) collect(ctx context.Context) time.Duration {
 	start := time.Now()
-	s := NewRevisionGC(d.machine.KV(), metrics.New().MVCC, slog.New(slog.DiscardHandler))
+	s := NewRevisionGC(d.machine.KV(), nil, metrics.New().MVCC, slog.New(slog.DiscardHandler))
 	if err := s.collect(ctx); err != nil && ctx.Err() == nil {
 		d.b.Error(err)
 	}

@@ -98,7 +98,7 @@ func (w *fixture) setProposeErr(err error) {
 }
 
 func (w *fixture) newRevisionGC() *RevisionGC {
-	return NewRevisionGC(w.machine.KV(), w.metrics.MVCC, slog.New(slog.DiscardHandler))
+	return NewRevisionGC(w.machine.KV(), nil, w.metrics.MVCC, slog.New(slog.DiscardHandler))
 }
 
 // waitUntil waits until the condition holds and returns how long that took.

@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"time"
 
+	"github.com/keelson-db/keelson/internal/base/ageclock"
 	"github.com/keelson-db/keelson/internal/base/ctxtime"
 	"github.com/keelson-db/keelson/internal/base/metrics"
 	"github.com/keelson-db/keelson/internal/base/notify"
@@ -31,6 +32,7 @@ const (
 // RevisionGC removes old versions of keys after compactions, and from the archive when their retention is over.
 type RevisionGC struct {
 	store   *mvcc.Store
+	clock   *ageclock.Clock
 	metrics *metrics.MVCC
 	logger  *slog.Logger
 	steps   chan func() // of a purge
@@ -39,8 +41,11 @@ type RevisionGC struct {
 }
 
 // NewRevisionGC returns a RevisionGC for the store.
-func NewRevisionGC(store *mvcc.Store, m *metrics.MVCC, logger *slog.Logger) *RevisionGC {
-	return &RevisionGC{store: store, metrics: m, logger: logger, steps: make(chan func()), expireSoon: notify.NewWakeup()}
+func NewRevisionGC(store *mvcc.Store, clock *ageclock.Clock, m *metrics.MVCC, logger *slog.Logger) *RevisionGC {
+	return &RevisionGC{
+		store: store, clock: clock, metrics: m, logger: logger,
+		steps: make(chan func()), expireSoon: notify.NewWakeup(),
+	}
 }
 
 // Run removes old versions after each compaction until the context is done. It returns an error if the disk
@@ -82,7 +87,12 @@ func errorUnlessDone(ctx context.Context, err error) error {
 
 // expire removes from the archive what is too old or too much.
 func (s *RevisionGC) expire(ctx context.Context) error {
-	return inSteps(ctx, evenPause, func() (done bool, err error) { return s.store.ExpireHistory(time.Now().UnixMilli(), gcStepKeys) })
+	return inSteps(ctx, evenPause, func() (done bool, err error) { return s.store.ExpireHistory(s.now, gcStepKeys) })
+}
+
+// now is the archive.Clock of the store.
+func (s *RevisionGC) now(keep int64) int64 {
+	return s.clock.Now(time.Duration(keep) * time.Millisecond).UnixMilli()
 }
 
 func evenPause(worked time.Duration) time.Duration { return worked }
@@ -141,7 +151,7 @@ func (s *RevisionGC) collect(ctx context.Context) error {
 		s.metrics.CompactedKeys.Add(uint64(removed))
 		s.metrics.CompactionPause.Observe(float64(time.Since(step).Milliseconds()))
 		if s.store.HistoryFull() { // make room for what the next steps add
-			_, err = s.store.ExpireHistory(time.Now().UnixMilli(), gcStepKeys)
+			_, err = s.store.ExpireHistory(s.now, gcStepKeys)
 		}
 		return done, err
 	})

@@ -16,7 +16,7 @@ func TestCompactionPausesOnlyAsNeeded(t *testing.T) {
 	put := &pb.PutRequest{Key: []byte("k")}
 	apply(t, m, put)
 	synctest.Test(t, func(t *testing.T) {
-		pause := NewRevisionGC(m.KV(), metrics.New().MVCC, slog.New(slog.DiscardHandler)).compactionPause()
+		pause := NewRevisionGC(m.KV(), nil, metrics.New().MVCC, slog.New(slog.DiscardHandler)).compactionPause()
 		check := func(when string, want time.Duration) {
 			t.Helper()
 			if got := pause(time.Second); got != want {

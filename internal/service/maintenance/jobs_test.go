@@ -72,7 +72,7 @@ func TestCompactedVersionsAreRemovedInBackground(t *testing.T) {
 		apply(t, m, &pb.PutRequest{Key: []byte("k"), Value: []byte("v")})
 	}
 	set := metrics.New()
-	stop := startJob(t, NewRevisionGC(m.KV(), set.MVCC, slog.New(slog.DiscardHandler)).Run)
+	stop := startJob(t, NewRevisionGC(m.KV(), nil, set.MVCC, slog.New(slog.DiscardHandler)).Run)
 	last := m.KV().Stats().Rev
 	apply(t, m, &pb.CompactionRequest{Revision: int64(last)})
 	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)

@@ -72,7 +72,7 @@ func (r *Reclaimer) Prepare(ctx context.Context) error {
 	if err != nil || room > 0 || !r.opts.Store.HistoryFull() {
 		return err
 	}
-	if _, err := r.opts.Store.ExpireHistory(time.Now().UnixMilli(), gcStepKeys); err != nil {
+	if _, err := r.opts.Store.ExpireHistory(r.opts.GC.now, gcStepKeys); err != nil {
 		return err
 	}
 	ctx, cancel := context.WithTimeout(ctx, prepareTimeout)

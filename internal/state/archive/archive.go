@@ -47,6 +47,10 @@ type keeper struct {
 	floor int64    // from this revision on, the history of these keys is complete
 	next  Position // the first change that was not examined since the archive was opened
 	clean bool     // Keep is 0 and nothing is left from an earlier policy
+
+	// If the change at next has a time in the future, ahead is the first later one that may not, and all changes before
+	// expired are known to be older than the retention.
+	ahead, expired Position
 }
 
 // Archive adds and removes changes. One goroutine uses it, except for Bytes.
@@ -235,10 +239,9 @@ func readMeta(r storage.Reader, compacted int64) (list []keeper, bytes int64, ok
 	return list, bytes, ok, nil
 }
 
-// Expire removes changes that are older than their retention at the time now, in milliseconds since 1970, and the oldest
-// ones while the archive is too large. It examines at most maxRows changes for each retention, and returns true if nothing
-// is left to do.
-func (a *Archive) Expire(now int64, maxRows int) (done bool, err error) {
+// Expire removes changes that are older than their retention by a clock, and the oldest ones while the archive is too
+// large. It examines at most maxRows changes for each retention, and returns true if nothing is left to do.
+func (a *Archive) Expire(clock Clock, maxRows int) (done bool, err error) {
 	if !a.used {
 		return true, nil
 	}
@@ -253,20 +256,12 @@ func (a *Archive) Expire(now int64, maxRows int) (done bool, err error) {
 		if k.clean {
 			continue
 		}
-		k.next, err = e.remove(k.next, func(c Change) verdict {
-			switch {
-			case c.Time > now-k.Keep:
-				return stop
-			case find(a.keepers, c.User) == k:
-				return remove
-			}
-			return keep
-		})
+		finished, err := e.removeExpired(k, clock)
 		if err != nil {
 			return false, err
 		}
-		k.clean = k.Keep == 0 && e.budget > 0
-		done = done && e.budget > 0
+		k.clean = k.Keep == 0 && finished
+		done = done && finished
 		e.budget = maxRows
 	}
 	if e.removed == 0 && a.Full() {

@@ -34,7 +34,7 @@ func expire(t *testing.T, a *Archive, now int64) {
 	t.Helper()
 	for done := false; !done; {
 		var err error
-		if done, err = a.Expire(now, 2); err != nil {
+		if done, err = a.Expire(At(now), 2); err != nil {
 			t.Fatal(err)
 		}
 	}

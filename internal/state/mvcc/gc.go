@@ -232,8 +232,8 @@ func (s *Store) archiveChange(b *storage.Batch, row Row, old recordSize, kept bo
 
 // ExpireHistory removes from the archive what is older than its retention; see archive.Archive. Only the goroutine that calls
 // GC may call it.
-func (s *Store) ExpireHistory(now int64, maxRows int) (done bool, err error) {
-	return s.gc.archive.Expire(now, maxRows)
+func (s *Store) ExpireHistory(clock archive.Clock, maxRows int) (done bool, err error) {
+	return s.gc.archive.Expire(clock, maxRows)
 }
 
 // HistoryFull reports whether the archive is too large, so that ExpireHistory has work.

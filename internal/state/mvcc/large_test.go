@@ -93,7 +93,7 @@ func TestLargeRecordsLeaveWithTheArchive(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			d, _ := archivedSecret(t)
 			d.store.SetHistoryRoom(room)
-			_, err := d.store.ExpireHistory(2, 10)
+			_, err := d.store.ExpireHistory(archive.At(2), 10)
 			mustSucceed(t, err)
 			if n := checkLargeRecords(t, d.engine); n != 1 {
 				t.Errorf("%d large records are left, want the current one", n)

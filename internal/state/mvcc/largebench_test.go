@@ -42,7 +42,7 @@ func BenchmarkLargeRecords(b *testing.B) {
 					d.putObjects(rng, order[:min(step, len(order))])
 					d.compactEverything()
 					for done := false; !done; {
-						done, err = d.store.ExpireHistory(1, 1000)
+						done, err = d.store.ExpireHistory(archive.At(1), 1000)
 						mustSucceed(b, err)
 					}
 				}

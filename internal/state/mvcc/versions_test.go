@@ -43,7 +43,7 @@ func (w *modelFixture) keptSince(key string) Rev {
 func (w *modelFixture) expire() {
 	for done := false; !done; {
 		var err error
-		done, err = w.store.ExpireHistory(int64(w.model.rev)*msPerRev, 10)
+		done, err = w.store.ExpireHistory(archive.At(int64(w.model.rev)*msPerRev), 10)
 		w.must(err)
 	}
 	w.expired = w.model.rev
@@ -163,7 +163,7 @@ func testHistory(t *testing.T, disk storagetest.Disk) {
 func (w *modelFixture) expireAll() {
 	for done := false; !done; {
 		var err error
-		done, err = w.store.ExpireHistory(math.MaxInt64, 100)
+		done, err = w.store.ExpireHistory(archive.At(math.MaxInt64), 100)
 		w.must(err)
 	}
 	for table, key := range map[string][]byte{
@@ -201,7 +201,7 @@ func TestArchiveIsBounded(t *testing.T) {
 	}
 	for done := false; !done; {
 		var err error
-		if done, err = d.store.ExpireHistory(2, 10); err != nil {
+		if done, err = d.store.ExpireHistory(archive.At(2), 10); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -15,6 +15,7 @@ import (
 const (
 	PeerURLsFile    = "peer-urls"          // the advertised peer URLs of the last start
 	DatastoreFile   = "datastore"          // the ID and the database of a server with --datastore
+	ClockFile       = "clock"              // what the clocks showed in earlier runs
 	WatermarkFile   = "watermark"          // the last entry that such a server has applied
 	LostWritesDir   = "lost-writes"        // the writes that its database has lost
 	ExportMarker    = "exported-to-etcd"   // exists after an export

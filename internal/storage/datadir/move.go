@@ -164,7 +164,7 @@ func (d Dir) revert() error {
 
 // removeMemberDir removes MemberDir after the member has left it. Files that Revert does not know move to the data directory.
 func (d Dir) removeMemberDir() error {
-	for _, path := range slices.Concat(d.notices(), []string{d.DefaultLogDir(), d.File(snapName)}) {
+	for _, path := range slices.Concat(d.notices(), []string{d.File(ClockFile), d.DefaultLogDir(), d.File(snapName)}) {
 		if err := d.FS.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err
 		}

@@ -8,6 +8,7 @@ import (
 	"github.com/keelson-db/keelson/internal/raft/consensus"
 	"github.com/keelson-db/keelson/internal/replication"
 	"github.com/keelson-db/keelson/internal/state"
+	"github.com/keelson-db/keelson/internal/state/archive"
 	"github.com/keelson-db/keelson/internal/state/command"
 	"github.com/keelson-db/keelson/internal/state/membership"
 	"github.com/keelson-db/keelson/internal/storage"
@@ -33,7 +34,7 @@ func (p *process) jobs() {
 			return
 		}
 	}
-	if _, err := p.machine.KV().ExpireHistory(p.now().UnixMilli(), gcRows); err != nil {
+	if _, err := p.machine.KV().ExpireHistory(archive.At(p.now().UnixMilli()), gcRows); err != nil {
 		p.exits(err)
 		return
 	}
