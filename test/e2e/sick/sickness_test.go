@@ -51,7 +51,7 @@ const (
 var (
 	down   = []string{"member-down", "replica-down"}
 	cutOff = []string{"members-disconnected", "replica-cut-off"}
-	behind = []string{"member-behind", "replica-behind"}
+	behind = []string{"member-behind", "replica-behind", "catch-up-too-slow"}
 )
 
 func sicknesses() []sickness {
