@@ -28,7 +28,11 @@ func (d *Disk) mount(t testing.TB, beneath string) error {
 		d.Resume()
 		d.DelaySync(0)
 		// The kernel closes the files of a server that was just killed with a delay.
-		Eventually(t, SettleTimeout, "the disk is unmounted", server.Unmount)
+		Eventually(t, SettleTimeout, "the disk is unmounted", func() error {
+			// Without force, the server would go on for as long as another mount namespace has a copy of the mount.
+			return syscall.Unmount(d.Dir, syscall.MNT_FORCE)
+		})
+		server.Wait()
 	})
 	return nil
 }
