@@ -108,10 +108,12 @@ func (c *Config) JoinsExisting() bool { return c.InitialClusterState == stateExi
 // validateCluster validates the settings in Cluster. validateBootstrap and readTimes must have succeeded.
 func (c *Config) validateCluster(raw *rawFlags) (err error) {
 	c.Discovery.Endpoints = splitList(raw.discoveryEndpoints)
-	if c.BackupRetention, err = ParseRetention(raw.backupRetention); err != nil {
+	c.BackupRetention, err = ParseRetention(raw.backupRetention)
+	if err != nil {
 		return fmt.Errorf("--backup-retention: %w", err)
 	}
-	if c.BackupVerify, err = units.Duration(raw.backupVerify, 0); err != nil {
+	c.BackupVerify, err = units.Duration(raw.backupVerify, 0)
+	if err != nil {
 		return fmt.Errorf("--backup-verify=%s is not a time: use 24h or 7d, or 0 to verify nothing", raw.backupVerify)
 	}
 	switch {
@@ -126,7 +128,8 @@ func (c *Config) validateCluster(raw *rawFlags) (err error) {
 		return fmt.Errorf("%w (%v): it would permanently remove a member that is being restarted; use at least %d election timeouts (%v), or 0 to remove none",
 			errRemoveDeadAfterTooShort, c.AutopilotRemoveDeadAfter, minDeadElections, minDeadElections*c.ElectionTimeout)
 	}
-	if c.EncryptionKeys, err = envelope.Parse(raw.encryptionKey); err != nil {
+	c.EncryptionKeys, err = envelope.Parse(raw.encryptionKey)
+	if err != nil {
 		return fmt.Errorf("--encryption-key: %w", err)
 	}
 	if c.EncryptData && c.EncryptionKeys == nil {
@@ -139,7 +142,8 @@ func (c *Config) validateCluster(raw *rawFlags) (err error) {
 		}
 		c.Backups = append(c.Backups, store)
 	}
-	if c.Join, err = c.readJoin(raw); err != nil {
+	c.Join, err = c.readJoin(raw)
+	if err != nil {
 		return err
 	}
 	if err := c.validateReadReplica(); err != nil {
@@ -156,11 +160,13 @@ func (c *Config) validateCluster(raw *rawFlags) (err error) {
 
 // validateReadReplica validates the flags about read replicas.
 func (c *Config) validateReadReplica() error {
-	switch least := minDeadElections * c.ElectionTimeout; {
+	least := minDeadElections * c.ElectionTimeout
+	switch {
 	case c.ReadReplica && len(c.Join) == 0 && c.Datastore == "":
 		return errors.New(`--read-replica needs a cluster to join: start it with "keelson join ADDRESS --read-replica"`)
 	case c.ReadReplicaRemoveAfter != 0 && c.ReadReplicaRemoveAfter < least:
-		return fmt.Errorf("--read-replica-remove-after=%v would remove a replica that is being restarted: use at least %d election timeouts (%v), or 0 to remove none",
+		return fmt.Errorf("--read-replica-remove-after=%v would remove a replica that is being restarted: "+
+			"use at least %d election timeouts (%v), or 0 to remove none",
 			c.ReadReplicaRemoveAfter, minDeadElections, least)
 	}
 	return nil

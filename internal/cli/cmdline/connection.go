@@ -28,7 +28,8 @@ const (
 	defaultEndpoint = "127.0.0.1:2379"
 	// DefaultTimeout bounds one request.
 	DefaultTimeout = 5 * time.Second
-	// dialTimeout bounds the check whether a server listens at an address.
+	// dialTimeout bounds the check whether a server listens at an address. A longer one would delay every command for
+	// an address that is silent; a shorter one would miss the answer of a slow server.
 	dialTimeout = time.Second
 	// maxRetries bounds how often the client retries a read. It is low so that an interactive user gets an
 	// error soon.
@@ -43,7 +44,7 @@ type Connection struct {
 	Timeout   time.Duration
 	Format    string
 	Secure    SecurityFlags
-	// Diagnostic is set for a command that only examines members. It needs no quorum, not even to log in.
+	// Diagnostic is set for a command that only examines members. Such a command needs no quorum, not even to log in.
 	Diagnostic bool
 	// DefaultEndpoint is set if no flag, variable or context names an endpoint.
 	DefaultEndpoint bool
@@ -54,19 +55,23 @@ type Connection struct {
 	connectTimeout time.Duration // 0 means Timeout
 }
 
-// ClientCommand completes c as a command that needs a server: it adds the client flags, connects, runs act and
-// explains its error.
+// ClientCommand turns c into a command that needs a server. It adds the client flags, and when the command runs, it
+// connects, calls act and adds advice to act's error.
 func ClientCommand(c *cobra.Command, act func(ctx context.Context, x *Connection, args []string) error) *cobra.Command {
 	return new(Connection).Command(c, act)
 }
 
 // DiagnosticCommand is ClientCommand for a command that works without a quorum.
-func DiagnosticCommand(c *cobra.Command, act func(ctx context.Context, x *Connection, args []string) error) *cobra.Command {
+func DiagnosticCommand(
+	c *cobra.Command, act func(ctx context.Context, x *Connection, args []string) error,
+) *cobra.Command {
 	return (&Connection{Diagnostic: true}).Command(c, act)
 }
 
 // Command is ClientCommand for a command that adds flags of its own to the connection.
-func (x *Connection) Command(c *cobra.Command, act func(ctx context.Context, x *Connection, args []string) error) *cobra.Command {
+func (x *Connection) Command(
+	c *cobra.Command, act func(ctx context.Context, x *Connection, args []string) error,
+) *cobra.Command {
 	x.Flags(c)
 	c.RunE = func(c *cobra.Command, args []string) error {
 		if err := x.Open(c); err != nil {
@@ -81,11 +86,14 @@ func (x *Connection) Command(c *cobra.Command, act func(ctx context.Context, x *
 // Flags adds the flags of a client.
 func (x *Connection) Flags(c *cobra.Command) {
 	f := c.Flags()
-	f.StringSliceVar(&x.Endpoints, "endpoints", nil, "client addresses of the servers, separated by commas (default "+defaultEndpoint+
-		"; environment: KEELSON_ENDPOINTS or ETCDCTL_ENDPOINTS)")
-	DurationVar(f, &x.Timeout, "command-timeout", DefaultTimeout, "time limit of one request; raise it for slow networks or busy servers")
+	f.StringSliceVar(&x.Endpoints, "endpoints", nil,
+		"client addresses of the servers, separated by commas (default "+defaultEndpoint+
+			"; environment: KEELSON_ENDPOINTS or ETCDCTL_ENDPOINTS)")
+	DurationVar(f, &x.Timeout, "command-timeout", DefaultTimeout,
+		"time limit of one request; raise it for slow networks or busy servers")
 	DurationVar(f, &x.connectTimeout, "dial-timeout", 0, "time limit for connecting and logging in")
-	f.String("context", "", "saved connection to use instead of the current one; see \"keelson context\" (environment: KEELSON_CONTEXT)")
+	f.String("context", "",
+		"saved connection to use instead of the current one; see \"keelson context\" (environment: KEELSON_CONTEXT)")
 	FormatFlag(c, &x.Format)
 	x.Secure.Flags(c)
 }
@@ -101,7 +109,8 @@ func (x *Connection) Open(c *cobra.Command) (err error) {
 
 // ParseFlags validates the flags.
 func (x *Connection) ParseFlags(c *cobra.Command) (err error) {
-	if x.Out, err = PrinterFor(c, x.Format); err != nil {
+	x.Out, err = PrinterFor(c, x.Format)
+	if err != nil {
 		return err
 	}
 	if err := x.ApplyDefaults(c); err != nil {
@@ -127,7 +136,8 @@ func (x *Connection) ApplyDefaults(c *cobra.Command) error {
 	return nil
 }
 
-// At returns a copy of the connection that checks, and names in its errors, only these endpoints.
+// At returns a copy of the connection that probes only these endpoints and names only them in errors. The copy shares
+// the client.
 func (x *Connection) At(endpoints ...string) *Connection {
 	at := *x
 	at.Endpoints = endpoints
@@ -181,8 +191,12 @@ func (x *Connection) Config(endpoints []string) (c clientv3.Config, err error) {
 }
 
 // markDiagnostic adds keelsonpb.DiagnosticHeader to a call.
-func markDiagnostic(ctx context.Context, method string, in, out any, conn *grpc.ClientConn, invoke grpc.UnaryInvoker, options ...grpc.CallOption) error {
-	return invoke(metadata.AppendToOutgoingContext(ctx, keelsonpb.DiagnosticHeader, "true"), method, in, out, conn, options...)
+func markDiagnostic(
+	ctx context.Context, method string, in, out any, conn *grpc.ClientConn, invoke grpc.UnaryInvoker,
+	options ...grpc.CallOption,
+) error {
+	ctx = metadata.AppendToOutgoingContext(ctx, keelsonpb.DiagnosticHeader, "true")
+	return invoke(ctx, method, in, out, conn, options...)
 }
 
 // Request returns the context for one request. The gRPC client would retry until the timeout if no server
@@ -195,7 +209,7 @@ func (x *Connection) Request(ctx context.Context) (context.Context, context.Canc
 	return ctx, cancel, nil
 }
 
-// Explain adds to an error what the user can do about it, unless it was explained before.
+// Explain adds advice for the user to an error. It returns nil, and errors that already have an exit code, unchanged.
 func (x *Connection) Explain(err error) error {
 	var own *exitCodeError
 	if err == nil || errors.As(err, &own) {
@@ -213,9 +227,11 @@ func (x *Connection) Explain(err error) error {
 		}
 	}
 	if late && x.Diagnostic {
-		return &exitCodeError{fmt.Errorf("no response from %s within %v: the server accepts connections but does not answer. Its process may be "+
-			"paused or overloaded, or it is an etcd or an older Keelson, which need a quorum for a login. Read its log, or give another "+
-			"member with --endpoints. --command-timeout sets a longer limit", strings.Join(x.Endpoints, ", "), x.Timeout), ExitConnection}
+		return &exitCodeError{fmt.Errorf("no response from %s within %v: "+
+			"the server accepts connections but does not answer. Its process may be paused or overloaded, "+
+			"or it is an etcd or an older Keelson, which need a quorum for a login. "+
+			"Read its log, or give another member with --endpoints. --command-timeout sets a longer limit",
+			strings.Join(x.Endpoints, ", "), x.Timeout), ExitConnection}
 	}
 	if late {
 		return &exitCodeError{fmt.Errorf("no response from %s within %v: the server accepts connections but does not answer. The cluster may have "+
@@ -223,22 +239,26 @@ func (x *Connection) Explain(err error) error {
 			"The server's log has more details. --command-timeout sets a longer limit", strings.Join(x.Endpoints, ", "), x.Timeout), ExitConnection}
 	}
 	if errors.Is(err, rpctypes.ErrUnhealthy) {
-		return ExplainedError("%w; the leader has not been connected to a quorum of the voters for the last five seconds: try again, and run \"keelson status --cluster\" if the error persists", err)
+		return ExplainedError("%w; the leader has not been connected to a quorum of the voters "+
+			"for the last five seconds: try again, and run \"keelson status --cluster\" if the error persists", err)
 	}
 	if errors.Is(err, rpctypes.ErrUserEmpty) {
 		return ExplainedError("%w: this cluster has users; log in with --user NAME:PASSWORD, or set KEELSON_USER", err)
 	}
 	if name, _, _ := strings.Cut(x.Secure.user, ":"); name != "" && errors.Is(err, rpctypes.ErrPermissionDenied) {
-		return ExplainedError("%w: no role of %s allows this; \"keelson etcdctl --user %s user get %s --detail\" prints what they allow", err, name, name, name)
+		return ExplainedError("%w: no role of %s allows this; "+
+			"\"keelson etcdctl --user %s user get %s --detail\" prints what they allow", err, name, name, name)
 	}
 	if answered && code == codes.Unavailable {
-		return ExplainedError("%w; the cluster needs a majority of its voters: \"keelson status --cluster\" shows which members respond", err)
+		return ExplainedError("%w; the cluster needs a majority of its voters: "+
+			"\"keelson status --cluster\" shows which members respond", err)
 	}
-	if code == codes.Unimplemented { // the text says why, above all on the port for other members
+	if code == codes.Unimplemented { // the server's text gives the reason, for example that this is the peer port
 		return ExplainedError("%s", rpctypes.ErrorDesc(err))
 	}
 	if code == codes.Unavailable {
-		return &exitCodeError{fmt.Errorf("cannot connect to %s: %w%s", strings.Join(x.Endpoints, ", "), err, HintTLS(err)), ExitConnection}
+		return &exitCodeError{fmt.Errorf("cannot connect to %s: %w%s",
+			strings.Join(x.Endpoints, ", "), err, HintTLS(err)), ExitConnection}
 	}
 	return err
 }
@@ -268,7 +288,8 @@ func (x *Connection) StatusOf(ctx context.Context, endpoint string) (*clientv3.S
 	return r, alone.Explain(err)
 }
 
-// Members returns the member list: linearizable from the leader, or if stale is set from any member.
+// Members returns the member list. The read is linearizable, unless stale is set: then any member answers from its own
+// state.
 func (x *Connection) Members(ctx context.Context, stale bool) ([]*pb.Member, error) {
 	ctx, cancel, err := x.Request(ctx)
 	if err != nil {

@@ -166,7 +166,8 @@ func diffCommand() *cobra.Command {
 		}
 		r.Key, r.RangeEnd = PrefixRange(args)
 		if !since.IsZero() {
-			if r.From, err = RevisionBefore(ctx, x, r.Key, r.RangeEnd, since); err != nil {
+			r.From, err = RevisionBefore(ctx, x, r.Key, r.RangeEnd, since)
+			if err != nil {
 				return err
 			}
 		}
@@ -223,7 +224,8 @@ func revisionAt(ctx context.Context, x *cmdline.Connection, key, end []byte, at 
 func changeAfter(ctx context.Context, x *cmdline.Connection, key, end []byte, rev, newest int64) (int64, error) {
 	for window := int64(1); ; window *= 8 {
 		to := min(rev+window, newest)
-		page, err := callHistory(ctx, x, &keelsonpb.ChangesRequest{Key: key, RangeEnd: end, From: rev, To: to, Limit: 1, KeysOnly: true}, keelsonpb.HistoryClient.Changes)
+		r := &keelsonpb.ChangesRequest{Key: key, RangeEnd: end, From: rev, To: to, Limit: 1, KeysOnly: true}
+		page, err := callHistory(ctx, x, r, keelsonpb.HistoryClient.Changes)
 		switch {
 		case err != nil:
 			return 0, err

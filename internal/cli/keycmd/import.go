@@ -29,12 +29,18 @@ type importer struct {
 func importCommand() *cobra.Command {
 	var im importer
 	c := &cobra.Command{
-		Use: "import FILE", Short: "Show how a file differs from the store, and apply it",
-		Long: "Show how a file differs from the store, ask, and apply it in one transaction. FILE is - for standard input. It comes\n" +
-			"from \"keelson keys export\", \"consul kv export\" or \"etcdctl get -w json\". Keys that exist keep their leases.\n\n" +
-			"The import stops if it would undo a change that is newer than the file's \"revision\", other than your own imports of\n" +
+		Use:   "import FILE",
+		Short: "Show how a file differs from the store, and apply it",
+		Long: "Show how a file differs from the store, ask, and apply it in one transaction. " +
+			"FILE is - for standard input. It comes\n" +
+			"from \"keelson keys export\", \"consul kv export\" or \"etcdctl get -w json\". " +
+			"Keys that exist keep their leases.\n\n" +
+			"The import stops if it would undo a change that is newer than the file's \"revision\", " +
+			"other than your own imports of\n" +
 			"this file. A file without that line always applies, which suits a pipeline. The file itself is only read.",
-		Example: "  keelson keys import app.yaml\n  keelson keys import app.yaml --prune --yes", Args: cmdline.ArgumentCount(1, 1),
+		Example: "  keelson keys import app.yaml\n" +
+			"  keelson keys import app.yaml --prune --yes",
+		Args: cmdline.ArgumentCount(1, 1),
 	}
 	c.Flags().BoolVar(&im.yes, "yes", false, "do not ask for confirmation")
 	c.Flags().BoolVar(&im.preview, "preview", false, "only print what would change")
@@ -47,7 +53,8 @@ func importCommand() *cobra.Command {
 			return cmdline.UsageErrorf("%s: %w", im.path, err)
 		}
 		if im.prune && (im.file.Prefix == nil || len(im.file.Keys) == 0) {
-			return cmdline.UsageErrorf("--prune needs a file with a prefix and at least one key, as \"keelson keys export\" writes it")
+			return cmdline.UsageErrorf("--prune needs a file with a prefix and at least one key, " +
+				"as \"keelson keys export\" writes it")
 		}
 		return im.run(ctx, c, x)
 	})
@@ -77,6 +84,7 @@ func (im *importer) run(ctx context.Context, c *cobra.Command, x *cmdline.Connec
 	} else if err := x.Out.Text(diff); err != nil {
 		return err
 	}
+	// The file's revision can reveal conflicts only if it is a past revision of this very cluster.
 	guarded := im.file.Cluster == s.cluster && im.file.Revision > 0 && im.file.Revision <= s.revision
 	base := im.baseRevision(s)
 	if guarded && !im.force {
@@ -85,10 +93,16 @@ func (im *importer) run(ctx context.Context, c *cobra.Command, x *cmdline.Connec
 		}
 	}
 	if im.preview && len(changes) > 0 {
-		return x.Out.Result(fmt.Sprintf("Keys to change: %d.", len(changes)), map[string]int{"keys_to_change": len(changes)})
+		return x.Out.Result(fmt.Sprintf("Keys to change: %d.", len(changes)),
+			map[string]int{"keys_to_change": len(changes)})
 	}
 	if !im.yes && len(changes) > 0 {
-		q := cmdline.Confirmation{Question: "Type yes to apply: ", Answer: "yes", Refused: "nothing was changed", Action: "apply these changes"}
+		q := cmdline.Confirmation{
+			Question: "Type yes to apply: ",
+			Answer:   "yes",
+			Refused:  "nothing was changed",
+			Action:   "apply these changes",
+		}
 		if err := q.Ask(c); err != nil {
 			return err
 		}
@@ -105,7 +119,7 @@ func (im *importer) run(ctx context.Context, c *cobra.Command, x *cmdline.Connec
 	return report(x, len(changes), revision)
 }
 
-// current returns the keys of the store that a file is about.
+// current reads the store's keys that a file covers: all keys with its prefix, or without one, the keys that it names.
 func current(ctx context.Context, x *cmdline.Connection, f *keyfile.File) (*snapshot, error) {
 	if f.Prefix != nil {
 		return read(ctx, x, *f.Prefix, true)
