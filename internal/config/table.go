@@ -216,7 +216,7 @@ func membershipOptions(c *Config, raw *rawFlags) []option {
 			"Join as a read replica: a member that serves the whole API, never votes and never delays the cluster.",
 			""},
 		{keelsonOnly, duration(&c.ReadReplicaRemoveAfter), "read-replica-remove-after", "24h", "", "Time after which the leader removes a read replica that is gone; at least 10 election timeouts. 0 disables it. Set it on the voters.", ""},
-		{keelsonOnly, boolean(&c.AutoRejoin), "auto-rejoin", "false", "", "Let a member whose data is lost or differs from the cluster's set its data aside and join again as a learner.", ""},
+		{keelsonOnly, boolean(&c.AutoRejoin), "auto-rejoin", "false", "", "Let a member whose data is lost, damaged or differs from the cluster's set its data aside and join again as a learner.", ""},
 		{keelsonOnly, integer(&c.LeaderPriority), "leader-priority", "0", "", "Rank of this member as a leader, from -1000 to 1000. The leader transfers leadership to an up-to-date voter with a higher number.", ""},
 		{keelsonOnly, boolean(&c.LeaderLeaseReads), "leader-lease-reads", "false", "",
 			"Let the leader answer linearizable reads without asking the other members while its lease lasts. " +

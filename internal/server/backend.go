@@ -40,7 +40,7 @@ type backend interface {
 	evictRecent()
 	// recover prepares the data for another start in this process after Run has returned err. It returns an error, with
 	// advice for the operator, if the server has to end.
-	recover(err error) error
+	recover(ctx context.Context, err error) error
 	// closeData closes the data directory.
 	closeData() error
 }

@@ -17,12 +17,10 @@ import (
 var origin = state.Position{Index: 1, Term: 1}
 
 // bootstrap creates the initial state of a member whose data directory is empty: the state of a new cluster, or a
-// snapshot of a running one. logExists is set if an earlier start was interrupted after it had created the log.
-func (d *data) bootstrap(ctx context.Context, logExists bool) error {
-	if logExists {
-		if err := d.checkNewLog(); err != nil {
-			return err
-		}
+// snapshot of a running one. The log is open if an earlier start was interrupted after it had created it.
+func (d *data) bootstrap(ctx context.Context) error {
+	if d.env.rejoined != nil {
+		return d.join(ctx, *d.env.rejoined)
 	}
 	plan, err := bootstrap.Resolve(ctx, d.config, bootstrap.Options{Client: d.peers.client, PinnedClient: d.peers.pinnedClient, Log: d.env.Log})
 	if err != nil {
@@ -39,19 +37,6 @@ func (d *data) bootstrap(ctx context.Context, logExists bool) error {
 	return state.Create(d.engine, state.InitialState{
 		Origin: origin, LogID: d.log.ID(), Cluster: plan.Cluster, Local: plan.Local, Members: plan.Members,
 	})
-}
-
-// checkNewLog opens a log without a state. It returns an error if the log belongs to a state that is missing.
-func (d *data) checkNewLog() (err error) {
-	if d.log, err = raftlog.Open(d.logOptions()); err != nil {
-		return err
-	}
-	first, _ := d.log.Bounds()
-	if first != origin.Index+1 {
-		return fmt.Errorf("the raft log %s begins at entry %d and the state before it is not there: "+
-			"put the state back in its place, or restore a backup", d.logOptions().Dir, first)
-	}
-	return nil
 }
 
 // join fetches a snapshot of the state of a running cluster.

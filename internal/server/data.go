@@ -14,6 +14,7 @@ import (
 	"github.com/keelson-db/keelson/internal/migrate/etcdimport"
 	"github.com/keelson-db/keelson/internal/raft/catchup"
 	"github.com/keelson-db/keelson/internal/raft/quorumloss"
+	"github.com/keelson-db/keelson/internal/raft/replica"
 	"github.com/keelson-db/keelson/internal/replication"
 	"github.com/keelson-db/keelson/internal/state"
 	"github.com/keelson-db/keelson/internal/state/mvcc"
@@ -24,6 +25,13 @@ import (
 
 var errEtcdDirectory = errors.New("it belongs to etcd, and there is no database in it that could be imported; nothing was changed: " +
 	"name another directory with --data-dir")
+
+// Half of a member's data is missing.
+var (
+	errLogMissing = errors.New("the last acknowledged writes may be lost; " +
+		"put the log back in its place (was it named with --wal-dir?), or restore a backup")
+	errStateMissing = errors.New("the state before it is not there: put the state back in its place, or restore a backup")
+)
 
 // quietHistoryBytes is the size of the recent history that a quiet member keeps in memory.
 const quietHistoryBytes = 1 << 20
@@ -101,13 +109,16 @@ func (d *data) open(ctx context.Context) (err error) {
 			return err
 		}
 	}
-	if err := d.openEngine(); err != nil {
-		return err
-	}
 	if err := etcdexport.CheckNotExported(d.dir()); err != nil {
 		return err
 	}
-	if err := d.openLog(ctx); err != nil {
+	if err := d.openLog(); err != nil {
+		return err
+	}
+	if err := d.openEngine(); err != nil {
+		return err
+	}
+	if err := d.createIfMissing(ctx); err != nil {
 		return err
 	}
 	if err := d.takeFoundingLevel(); err != nil {
@@ -115,10 +126,6 @@ func (d *data) open(ctx context.Context) (err error) {
 	}
 	if err := d.openMachine(); err != nil {
 		return err
-	}
-	if d.machine.LogID() != d.log.ID() {
-		return fmt.Errorf("the raft log %s belongs to another member's state than %s; nothing was changed: "+
-			"put the right one in its place, or name it with --wal-dir", d.logOptions().Dir, d.stateDir())
 	}
 	// A new state already has the members that it should have, and after a restart in the same process, the flag would
 	// remove members that have joined since.
@@ -207,27 +214,76 @@ func hintDisk(err error) string {
 	return ""
 }
 
-// openLog opens the log. If there is neither a log nor a state, it creates both.
-func (d *data) openLog(ctx context.Context) error {
+// openLog opens the log, if there is one, and checks that it continues the state. That comes before the engine is opened
+// for writing, which deletes the tables that a damaged MANIFEST has forgotten.
+func (d *data) openLog() error {
 	o := d.logOptions()
-	founded, err := state.Exists(d.engine)
-	if err != nil || (founded && d.log != nil) {
-		return err
-	}
-	exists, err := raftlog.Exists(o.FS, o.Dir)
+	view, err := d.readState()
 	if err != nil {
 		return err
 	}
+	founded := view != nil
+	exists, err := raftlog.Exists(o.FS, o.Dir)
 	switch {
+	case err != nil:
+		return err
 	case founded && !exists:
-		return fmt.Errorf("the state exists, but its raft log %s does not: the last acknowledged writes may be lost; "+
-			"put the log back in its place (was it named with --wal-dir?), or restore a backup", o.Dir)
-	case !founded:
-		d.firstStart = true
-		return d.bootstrap(ctx, exists)
+		return fmt.Errorf("the state exists, but its raft log %s does not: %w", o.Dir, errLogMissing)
+	case !exists:
+		return nil
 	}
-	d.log, err = raftlog.Open(o)
+	if d.log == nil {
+		if d.log, err = raftlog.Open(o); err != nil {
+			return err
+		}
+	}
+	if !founded {
+		return d.checkNewLog()
+	}
+	if view.LogID != d.log.ID() {
+		return fmt.Errorf("the raft log %s belongs to another member's state than %s; nothing was changed: "+
+			"put the right one in its place, or name it with --wal-dir", o.Dir, d.stateDir())
+	}
+	return replica.CheckContinues(d.log, view.Applied)
+}
+
+// checkNewLog returns an error if a log without a state belongs to one that is missing or unreadable. A first start that was
+// interrupted leaves a log without entries.
+func (d *data) checkNewLog() error {
+	first, last := d.log.Bounds()
+	hasTables, err := storage.HasTables(d.env.FS, d.stateDir())
+	if first != origin.Index+1 || hasTables && last > origin.Index {
+		return fmt.Errorf("the raft log %s begins at entry %d and %w", d.logOptions().Dir, first, errStateMissing)
+	}
 	return err
+}
+
+// createIfMissing creates the state and the log at the first start.
+func (d *data) createIfMissing(ctx context.Context) error {
+	founded, err := state.Exists(d.engine)
+	if err != nil || founded {
+		return err
+	}
+	d.firstStart = true
+	return d.bootstrap(ctx)
+}
+
+// readState reads the state without changing any file. It returns nil if there is none.
+func (d *localState) readState() (_ *state.View, err error) {
+	hasTables, err := storage.HasTables(d.env.FS, d.stateDir())
+	if err != nil || !hasTables {
+		return nil, err
+	}
+	e, err := storage.Open(storage.Options{FS: d.env.FS, Dir: d.stateDir(), ReadOnly: true, Logger: d.env.Log})
+	if err != nil {
+		return nil, err
+	}
+	defer func() { err = errors.Join(err, e.Close()) }()
+	founded, err := state.Exists(e)
+	if err != nil || !founded {
+		return nil, err
+	}
+	return state.OpenView(e)
 }
 
 // evictRecent removes the copies of recent writes from memory.

@@ -137,7 +137,9 @@ func (ds *datastore) entries() backup.Log { return ds.replica }
 func (ds *datastore) evictRecent() { ds.data.evictRecent() }
 
 // recover implements backend.
-func (ds *datastore) recover(err error) error { return ds.data.recoverCache(err, ds.database.String()) }
+func (ds *datastore) recover(_ context.Context, err error) error {
+	return ds.data.recoverCache(err, ds.database.String())
+}
 
 // closeData implements backend.
 func (ds *datastore) closeData() error {

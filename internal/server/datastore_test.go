@@ -180,7 +180,7 @@ func TestCopiedDataDirectory(t *testing.T) {
 	if err := s.shutDown(t); err != nil {
 		t.Fatal(err)
 	}
-	if err := s.backend.recover(fmt.Errorf("serve: %w", sqlreplica.ErrDuplicateID)); err != nil {
+	if err := s.backend.recover(t.Context(), fmt.Errorf("serve: %w", sqlreplica.ErrDuplicateID)); err != nil {
 		t.Fatal(err)
 	}
 	s = startServer(t, disk, flag)

@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"math/rand/v2"
 	"net"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -33,7 +34,8 @@ type testCluster struct {
 // testMember is a member of a testCluster.
 type testMember struct {
 	fs           *vfs.MemFS
-	client, peer string // addresses
+	client, peer string   // addresses
+	flags        []string // for every start
 	log          logBuffer
 	stop         context.CancelFunc
 	ended        chan error
@@ -68,11 +70,11 @@ func freeAddress(t *testing.T) string {
 	return l.Addr().String()
 }
 
-func newTestCluster(t *testing.T) *testCluster {
+func newTestCluster(t *testing.T, flags ...string) *testCluster {
 	t.Helper()
 	c := &testCluster{t: t}
 	for i := range c.members {
-		c.members[i] = &testMember{fs: vfs.NewMem(), client: freeAddress(t), peer: freeAddress(t)}
+		c.members[i] = &testMember{fs: vfs.NewMem(), client: freeAddress(t), peer: freeAddress(t), flags: flags}
 	}
 	for i := range c.members {
 		c.start(i)
@@ -95,11 +97,15 @@ func (c *testCluster) start(i int, more ...string) {
 		all = append(all, fmt.Sprintf("m%d=http://%s", j, other.peer))
 	}
 	client, peer := "http://"+m.client, "http://"+m.peer
+	cluster := "--initial-cluster=" + strings.Join(all, ",")
+	if slices.Contains(m.flags, "--read-replica") {
+		cluster = "--join=http://" + c.members[0].peer
+	}
 	conf, err := config.Parse(append([]string{
 		"--name", fmt.Sprint("m", i), "--data-dir", "d", "--heartbeat-interval", "20", "--election-timeout", "200", "--compare-interval", "1s",
 		"--listen-client-urls", client, "--advertise-client-urls", client, "--listen-peer-urls", peer, "--initial-advertise-peer-urls", peer,
-		"--initial-cluster", strings.Join(all, ","),
-	}, more...), nil, "keelson")
+		cluster,
+	}, append(more, m.flags...)...), nil, "keelson")
 	if err != nil {
 		c.t.Fatal(err)
 	}

@@ -146,7 +146,7 @@ func (ms *members) enter(ctx context.Context) error { return waitForLeader(ctx, 
 // goroutines implements backend.
 func (ms *members) goroutines(ctx context.Context) []func() error {
 	bind := func(run func(context.Context) error) func() error { return func() error { return run(ctx) } }
-	return append(ms.peers.goroutines(ctx), bind(ms.mesh.Run), bind(ms.catchUp), bind(ms.reportPromotion), bind(ms.publishPeerURLs),
+	return append(ms.peers.goroutines(ctx), bind(ms.runMesh), bind(ms.catchUp), bind(ms.reportPromotion), bind(ms.publishPeerURLs),
 		bind(ms.transfers.Run), bind(ms.holdLog), bind(ms.followReplay), bind(ms.paceWrites), bind(ms.requestPromotion), bind(ms.dropSetAside),
 		until(ctx, ms.replica.Run), ms.replica.RunAppend, ms.replica.RunApply, until(ctx, ms.data.log.Run),
 		until(ctx, ms.logCompactor.Run), until(ctx, ms.autopilot.Run), bind(ms.remover.Run), bind(ms.followLag))
@@ -190,32 +190,27 @@ func (ms *members) issueJoinToken() (JoinToken, error) {
 	return JoinToken{Token: token.String(), Join: local.PeerURLs, Expires: until.UTC().Truncate(time.Second)}, nil
 }
 
-// recover implements backend. After a snapshot was fetched, the next start installs it. If this member has lost data and
-// may rejoin automatically, recover moves the data directory's content out of the way, and the next start joins as a new
-// member.
-func (ms *members) recover(err error) error {
+// recover implements backend. After a snapshot was fetched, the next start installs it. A member that cannot continue with
+// its data joins again, if it may.
+func (ms *members) recover(ctx context.Context, err error) error {
+	ms.env.rejoined = nil
 	if ms.noteFoundingLevel(err) {
 		return nil
 	}
+	removed := errors.Is(err, replication.ErrRemoved)
+	// A member that was removed without ever having followed a leader has started with an empty data directory as its
+	// predecessor, because no other member answered at that moment.
+	impostor := removed && ms.data.machine.Applied().Term <= origin.Term
 	switch {
 	case errors.Is(err, ErrSnapshotFetched):
 		ms.env.lastTransfer = ms.lastTransfer
 		return nil
 	case ms.removedWhileAway(err):
-		return ms.recoverRemovedReplica(err)
-	case ms.config.AutoRejoin && (errors.Is(err, replica.ErrDataLost) || errors.Is(err, maintenance.ErrDiverged) ||
-		errors.Is(err, replication.ErrRemoved) && ms.data.machine.Applied().Term <= origin.Term):
-		// A member that was removed without ever having followed a leader has started with an empty data directory
-		// as its predecessor, because no other member answered at that moment.
-		ms.log.Error("this member has lost data or differs from the cluster: moving its data aside and joining again as a learner", "error", err.Error())
-		if err := setAside(ms.config, ms.env); err != nil {
-			return fmt.Errorf("join again: %w", err)
-		}
-		return nil
-	case errors.Is(err, replica.ErrDataLost):
-		return fmt.Errorf("%w; it cannot continue with this data: start it with --auto-rejoin, which moves the data aside and joins again as a learner, "+
-			"or remove the member and start it as a new one with an empty data directory", err)
-	case errors.Is(err, replication.ErrRemoved):
+		return ms.recoverRemovedReplica(ctx, err)
+	case isDamage(err), errors.Is(err, replica.ErrDataLost), errors.Is(err, maintenance.ErrDiverged),
+		impostor && ms.config.AutoRejoin:
+		return ms.rejoin(ctx, err)
+	case removed:
 		return fmt.Errorf("%w; %s", err, hintRemoved)
 	}
 	return err

@@ -73,14 +73,11 @@ func (ms *members) removedWhileAway(err error) bool {
 
 // recoverRemovedReplica lets a read replica that was removed while it was away join again, if it may. Its data is kept either way,
 // because it may be a standby.
-func (ms *members) recoverRemovedReplica(err error) error {
+func (ms *members) recoverRemovedReplica(ctx context.Context, err error) error {
 	if !ms.config.AutoRejoin || !ms.config.ReadReplica {
 		return fmt.Errorf("%w while this read replica was away (see --read-replica-remove-after); its data is unchanged: "+
 			"start it with --read-replica and --auto-rejoin, which moves the data aside and joins again", err)
 	}
 	ms.log.Warn("this read replica was removed while it was away: moving its data aside and joining again")
-	if err := setAside(ms.config, ms.env); err != nil {
-		return fmt.Errorf("join again: %w", err)
-	}
-	return nil
+	return ms.rejoin(ctx, err)
 }

@@ -2,16 +2,9 @@ package server
 
 import (
 	"context"
-	"errors"
-	"fmt"
-	"io/fs"
 	"math/rand/v2"
 
-	"github.com/cockroachdb/pebble/v2/vfs"
-
 	"github.com/keelson-db/keelson/internal/config"
-	"github.com/keelson-db/keelson/internal/storage"
-	"github.com/keelson-db/keelson/internal/storage/datadir"
 )
 
 // StartError reports that a server could not start. The caller must show it, because it is not logged.
@@ -45,7 +38,7 @@ func Supervise(ctx context.Context, s *Server) error {
 		if ctx.Err() != nil {
 			return err
 		}
-		if err = s.backend.recover(err); err != nil {
+		if err = s.backend.recover(ctx, err); err != nil {
 			return err
 		}
 		env := s.env
@@ -54,39 +47,4 @@ func Supervise(ctx context.Context, s *Server) error {
 			return &StartError{err}
 		}
 	}
-}
-
-// setAside renames the state and the log, so that the next start creates new ones. If a crash interrupts it and one of
-// them remains, the next start returns an error with advice.
-func setAside(c *config.Config, env Env) error {
-	d := &data{localState: localState{config: c, env: env}}
-	log := datadir.Follow(d.logOptions().Dir)
-	if datadir.IsMountPoint(log) {
-		return fmt.Errorf("%s is a mount point, which cannot be set aside, and nothing was changed: "+
-			"move the raft log into a directory on that volume, and name that with --wal-dir", log)
-	}
-	for _, dir := range []string{d.stateDir(), log} {
-		if err := setAsideDir(env.FS, dir); err != nil {
-			return err
-		}
-	}
-	return env.FS.MkdirAll(log, 0o700) // a symbolic link may lead there
-}
-
-// lostLogDir returns the name that the directory of a raft log has when it is set aside.
-func lostLogDir(dir string) string { return datadir.Follow(dir) + datadir.LostSuffix }
-
-// setAsideDir renames a directory, and removes what was set aside before.
-func setAsideDir(disk vfs.FS, dir string) error {
-	lost := dir + datadir.LostSuffix
-	if err := disk.RemoveAll(lost); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return fmt.Errorf("remove %s: %w%s", lost, err, hintDisk(err))
-	}
-	if err := disk.Rename(dir, lost); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return fmt.Errorf("set %s aside: %w%s", dir, err, hintDisk(err))
-	}
-	if err := storage.SyncDir(disk, disk.PathDir(dir)); err != nil {
-		return fmt.Errorf("set %s aside: %w%s", dir, err, hintDisk(err))
-	}
-	return nil
 }

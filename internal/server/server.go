@@ -85,7 +85,19 @@ type Server struct {
 
 // Open opens the sockets and the data directory and builds the server. It starts no long-lived goroutines. The caller
 // must call Run, which also closes the server, or Close.
-func Open(ctx context.Context, c *config.Config, env Env) (_ *Server, err error) {
+func Open(ctx context.Context, c *config.Config, env Env) (*Server, error) {
+	s, err := open(ctx, c, env)
+	if c.Datastore != "" || !isDamage(err) {
+		return s, err
+	}
+	if env.rejoined, err = rejoin(ctx, c, env, err, nil); err != nil {
+		return nil, err
+	}
+	env.restarted = true
+	return open(ctx, c, env)
+}
+
+func open(ctx context.Context, c *config.Config, env Env) (_ *Server, err error) {
 	if !env.restarted {
 		env.Log.Info("starting Keelson", "version", version.Keelson(), "etcd-version", version.EtcdAPI())
 		for _, w := range c.Warnings {

@@ -56,7 +56,7 @@ func (e *Engine) fail(err error) {
 // raft log.
 func failureHint(err error) string {
 	switch {
-	case pebble.IsCorruptionError(err):
+	case IsDamage(err):
 		return "a file is damaged; keep the directory as it is and restore a backup, or replace the member"
 	case errors.Is(err, syscall.ENOSPC), errors.Is(err, syscall.EDQUOT):
 		return "the disk is full, or this user's disk quota is used up; free some space, then start again: acknowledged writes are in the log and nothing is lost"

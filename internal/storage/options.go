@@ -91,7 +91,7 @@ func (o Options) withDefaults() Options {
 // keys, so its filters would be the largest, and it is rarely skipped.
 func (o Options) pebbleOptions(e *Engine) *pebble.Options {
 	p := &pebble.Options{
-		FS:                          readTimingFS{o.FS, &e.slowReads},
+		FS:                          readTimingFS{tableCheckingFS{o.FS, e}, &e.slowReads},
 		ReadOnly:                    o.ReadOnly,
 		DisableWAL:                  true,
 		FormatMajorVersion:          formatVersion,

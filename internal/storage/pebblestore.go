@@ -38,6 +38,9 @@ func openPebbleStore(e *Engine, o Options) (*pebbleStore, error) {
 			return nil, errors.Join(err, lock.Close())
 		}
 	}
+	if err := checkManifestMarker(o.FS, o.Dir); err != nil {
+		return nil, errors.Join(err, lock.Close())
+	}
 	p := o.pebbleOptions(e)
 	p.Lock = lock
 	if !o.ReadOnly {
@@ -48,6 +51,8 @@ func openPebbleStore(e *Engine, o Options) (*pebbleStore, error) {
 	if s.DB, err = openPebble(o.Dir, p, &e.failure); err != nil {
 		if missing, ok := errors.AsType[*envelope.NoKeyError](err); ok {
 			err = missing // operators need no names of Pebble's files
+		} else {
+			err = explainOpenError(o, err)
 		}
 		return nil, errors.Join(fmt.Errorf("open storage in %s: %w", o.Dir, err), lock.Close())
 	}

@@ -26,12 +26,22 @@ type Network struct {
 	DisconnectedPeers *prometheus.CounterVec
 	// KnownPeers is 1 for every member in the member list, including this one, by Local and Remote.
 	KnownPeers *prometheus.GaugeVec
+	// RefusedPeers is 1 for a peer that this member has refused and that has not connected since, by Remote and reason.
+	RefusedPeers *prometheus.GaugeVec
 
 	// SnapshotSend is about snapshot transfers to peers, by To.
 	SnapshotSend SnapshotTransfer
 	// SnapshotReceive is about snapshot transfers from peers, by From.
 	SnapshotReceive SnapshotTransfer
 }
+
+// The reasons of Network.RefusedPeers.
+const (
+	RefusedDiverged    = "diverged"            // its log contradicts this member's
+	RefusedDataLost    = "data-lost"           // its data directory was wiped or replaced by an older copy
+	RefusedRelease     = "release"             // its release is too old for the cluster
+	RefusedCertificate = "certificate-expired" // by this member's clock, its certificate is not valid now
+)
 
 // SnapshotTransfer holds the metrics of snapshot transfers in one direction.
 type SnapshotTransfer struct {
@@ -57,8 +67,10 @@ func newNetwork(b *builder) *Network {
 		ActivePeers:       b.gaugeVec("etcd_network_active_peers", "Peers that are connected.", "Local", "Remote"),
 		DisconnectedPeers: b.counterVec("etcd_network_disconnected_peers_total", "Lost connections to peers.", "Local", "Remote"),
 		KnownPeers:        b.gaugeVec("etcd_network_known_peers", "Peers in the member list.", "Local", "Remote"),
-		SnapshotSend:      newSnapshotTransfer(b, "etcd_network_snapshot_send_", "To"),
-		SnapshotReceive:   newSnapshotTransfer(b, "etcd_network_snapshot_receive_", "From"),
+		RefusedPeers: b.gaugeVec("keelson_network_refused_peers",
+			"Peers that were refused and have not connected since.", "Remote", "reason"),
+		SnapshotSend:    newSnapshotTransfer(b, "etcd_network_snapshot_send_", "To"),
+		SnapshotReceive: newSnapshotTransfer(b, "etcd_network_snapshot_receive_", "From"),
 	}
 }
 

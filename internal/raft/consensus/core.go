@@ -128,7 +128,7 @@ func New(now time.Time, o Config) (*Core, error) {
 		ID:                        o.ID,
 		ElectionTick:              c.electionTicks(),
 		HeartbeatTick:             1,
-		Storage:                   o.Log,
+		Storage:                   raftStorage{o.Log, c},
 		Applied:                   o.Applied.Index,
 		AsyncStorageWrites:        true,
 		MaxSizePerMsg:             maxMessageBytes,

@@ -69,7 +69,7 @@
 //
 // Whatever a member has sent to another one (a vote, a term, an acknowledged entry) was durable before: such messages are
 // part of the Append that writes it. A member that comes back without it is refused (greeting.go), so no election and no
-// commit relies on lost data.
+// commit relies on lost data. Members whose logs contradict each other exchange no messages (history.go).
 //
 // Raft and the state have the same voters.
 //

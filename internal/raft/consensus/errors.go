@@ -9,4 +9,9 @@ var (
 	// ErrDataLost means that a member has lost data that it had acknowledged: its data directory was wiped or
 	// replaced by an older copy. It must not take part under its member ID again.
 	ErrDataLost = errors.New("the member's data is older than the log it has acknowledged: its data directory was wiped or restored from an old copy")
+	// ErrOtherHistory means that the logs of two members contradict each other. It does not say which one is wrong.
+	ErrOtherHistory = errors.New("the logs of the two members contradict each other")
+	// ErrDiverged means that a member's log contradicts that of a working quorum. It must not take part with it again.
+	ErrDiverged = errors.New("the member's log contradicts the cluster's, " +
+		"as after machines were restored from copies of different moments")
 )

@@ -19,6 +19,9 @@ type Greeting struct {
 	LastIndex   uint64 // index of the last durable entry
 	Priority    int    // a voter with a higher priority is preferred as the leader
 	LeaseReads  bool   // the member follows the rules that a leader's read lease relies on
+
+	// Committed and Last are the last committed and the last durable entry. Earlier releases send neither.
+	Committed, Last Mark
 }
 
 // peerInfo is what this member knows about another one from its greeting and its responses. It is lost when the process
@@ -27,6 +30,7 @@ type peerInfo struct {
 	runID        uint64
 	incarnation  uint64
 	term         uint64 // the highest durable term in its responses
+	greetedTerm  uint64 // the term in its last greeting
 	durableIndex uint64 // index of the last committed entry that it has acknowledged as durable
 	priority     int
 	leaseReads   bool
@@ -47,12 +51,13 @@ func (c *Core) peer(id uint64) *peerInfo {
 func (c *Core) Greeting() Greeting {
 	o := &c.config
 	g := Greeting{From: o.ID, Incarnation: o.Incarnation, RunID: o.Seed, Priority: o.Priority, LeaseReads: o.LeaseReads}
-	// Both reads are from memory. They fail only if the log has failed, which ends the member anyway.
+	// These reads fail only if the log has failed, which ends the member anyway.
 	if hard, _, err := o.Log.InitialState(); err == nil {
-		g.Term = hard.GetTerm()
+		first, _ := o.Log.FirstIndex() // the entries before it were committed
+		g.Term, g.Committed = hard.GetTerm(), markAt(o.Log, max(hard.GetCommit(), first-1))
 	}
 	if last, err := o.Log.LastIndex(); err == nil {
-		g.LastIndex = last
+		g.LastIndex, g.Last = last, markAt(o.Log, last)
 	}
 	return g
 }

@@ -47,6 +47,7 @@ func (m *Mesh) serveStream(w http.ResponseWriter, r *http.Request) {
 		err = cmp.Or(m.checkGreeting(&g), m.checkReceiver(r.Header))
 	}
 	if err != nil {
+		m.remote(g.From).recordRefusal(err)
 		m.logRejected(r, err)
 		refuse(w, err)
 		return

@@ -21,7 +21,7 @@
 // raft panic is passed on. The sender and the receiver of a message follow from the connection and are not
 // transmitted. For each member and lane there is at most one connection that this member dialled and one that
 // the other member dialled; a new one replaces the old one. Only a member of this cluster that answers at its
-// own address can report that this member was removed or has lost data. The methods of Raft do not block, so
+// own address can report that this member was removed or has lost data. Raft blocks only a greeting, so
 // a slow or faulty member can only affect its own connections.
 //
 // # Limits

@@ -33,6 +33,8 @@ const (
 	headerLast          = "X-Keelson-Last"
 	headerPriority      = "X-Keelson-Priority"
 	headerLeaseReads    = "X-Keelson-Lease-Reads"
+	headerCommittedMark = "X-Keelson-Committed-Mark"
+	headerLastMark      = "X-Keelson-Last-Mark"
 )
 
 // minClusterVersion is the value that etcd's members send in the header.
@@ -64,6 +66,21 @@ func (m *Mesh) writeGreeting(h http.Header) {
 	h.Set(headerLast, strconv.FormatUint(g.LastIndex, 10))
 	h.Set(headerPriority, strconv.Itoa(g.Priority))
 	h.Set(headerLeaseReads, strconv.FormatBool(g.LeaseReads))
+	h.Set(headerCommittedMark, formatMark(g.Committed))
+	h.Set(headerLastMark, formatMark(g.Last))
+}
+
+// markFormat is the format of the index, the term and the checksum of a log entry in a header.
+const markFormat = "%d-%d-%x"
+
+func formatMark(m replica.Mark) string { return fmt.Sprintf(markFormat, m.Index, m.Term, m.Sum) }
+
+// parseMark returns the zero value for a header that is missing, as in the greeting of an earlier release.
+func parseMark(text string) (m replica.Mark) {
+	if _, err := fmt.Sscanf(text, markFormat, &m.Index, &m.Term, &m.Sum); err != nil {
+		return replica.Mark{}
+	}
+	return m
 }
 
 // writeReceiver writes what this member knows about the one that it greets.
@@ -120,6 +137,7 @@ func readGreeting(h http.Header) (g greeting, err error) {
 		err = fmt.Errorf("%w: %.20q, %.20q, %.20q", errInvalidGreeting, h.Get(headerProtocol), h.Get(headerPriority), h.Get(headerLeaseReads))
 	}
 	g.lowest, g.highest, g.Priority, g.LeaseReads = lowest, highest, priority, leases
+	g.Committed, g.Last = parseMark(h.Get(headerCommittedMark)), parseMark(h.Get(headerLastMark))
 	return g, err
 }
 

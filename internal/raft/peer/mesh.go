@@ -32,7 +32,7 @@ type Outbox interface {
 	Take() []*raftpb.Message
 }
 
-// Raft is the part of the raft replica that the mesh uses. None of its methods blocks.
+// Raft is the part of the raft replica that the mesh uses. None of its methods but CheckGreeting blocks.
 type Raft interface {
 	// Outbox returns the queue of messages to send. Only the lane's sender takes from it.
 	Outbox(to uint64, lane replica.Lane) Outbox
@@ -144,8 +144,8 @@ func New(raft Raft, o Options) *Mesh {
 }
 
 // Run keeps connections to all other members until ctx is done. It returns replication.ErrRemoved if another
-// member reports that this member was removed, and replica.ErrDataLost if one reports that this member has
-// lost data. No messages are received after Run has returned.
+// member reports that this member was removed, and replica.ErrDataLost or replica.ErrDiverged if one refuses
+// its data. No messages are received after Run has returned.
 func (m *Mesh) Run(ctx context.Context) error {
 	ctx, stop := context.WithCancel(ctx)
 	m.mu.Lock()

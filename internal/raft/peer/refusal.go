@@ -68,8 +68,8 @@ func (m *Mesh) readRefusal(answer *http.Response) error {
 	}
 }
 
-// handleRefusal handles a refusal. Only a member of this cluster can report that this member was removed or has lost
-// data. Neither can become untrue later, so the report of a member that is behind counts, too.
+// handleRefusal handles a refusal. Only a member of this cluster can report that this member was removed, has lost
+// data or has diverged. None of that can become untrue later, so the report of a member that is behind counts, too.
 func (r *remote) handleRefusal(no *refusal) {
 	if !no.fromMember {
 		return
@@ -78,8 +78,11 @@ func (r *remote) handleRefusal(no *refusal) {
 	case http.StatusGone:
 		r.mesh.fail(fmt.Errorf("%w (says member %s)", replication.ErrRemoved, r.name))
 	case http.StatusConflict:
-		more := strings.TrimPrefix(no.text, replica.ErrDataLost.Error())
-		r.mesh.fail(fmt.Errorf("%w (says member %s%s)", replica.ErrDataLost, r.name, more))
+		why := replica.ErrDataLost
+		if strings.HasPrefix(no.text, replica.ErrDiverged.Error()) {
+			why = replica.ErrDiverged
+		}
+		r.mesh.fail(fmt.Errorf("%w (says member %s%s)", why, r.name, strings.TrimPrefix(no.text, why.Error())))
 	}
 }
 
@@ -90,9 +93,10 @@ func refuse(w http.ResponseWriter, err error) {
 		http.Error(w, removedText, http.StatusGone)
 	case errors.Is(err, replica.ErrUnknownMember):
 		http.Error(w, replica.ErrUnknownMember.Error(), http.StatusNotFound)
-	case errors.Is(err, replica.ErrDataLost):
+	case errors.Is(err, replica.ErrDataLost), errors.Is(err, replica.ErrDiverged):
 		http.Error(w, err.Error(), http.StatusConflict)
-	case errors.Is(err, errClusterMismatch), errors.Is(err, errToMismatch), errors.Is(err, errIncompatible):
+	case errors.Is(err, errClusterMismatch), errors.Is(err, errToMismatch), errors.Is(err, errIncompatible),
+		errors.Is(err, replica.ErrOtherHistory):
 		http.Error(w, err.Error(), http.StatusPreconditionFailed)
 	case errors.Is(err, errInvalidGreeting):
 		http.Error(w, err.Error(), http.StatusBadRequest)

@@ -92,6 +92,7 @@ func (r *remote) stop() {
 	r.running.Wait()
 	network, local := r.mesh.o.Metrics, hex(r.mesh.local)
 	r.active.Set(0)
+	r.clearRefusal()
 	network.KnownPeers.DeleteLabelValues(local, r.name)
 	network.ActivePeers.DeleteLabelValues(local, r.name)
 }
@@ -211,6 +212,7 @@ func (r *remote) senderConnected(lane replica.Lane) {
 	both := !slices.Contains(r.sending[:], false)
 	r.mu.Unlock()
 	if both {
+		r.clearRefusal()
 		r.mesh.o.Log.Info("connected to a member", "member", r.name)
 		r.mesh.raft.Connected(r.id)
 	}

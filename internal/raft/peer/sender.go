@@ -85,6 +85,7 @@ func (s *sender) run(ctx context.Context) {
 		case errors.Is(err, syscall.ECONNREFUSED):
 			s.remote.addressesRefuse()
 		}
+		s.remote.recordRefusal(err)
 		s.logFailure(err)
 		if pause > 0 && !s.wait(ctx, jitter(pause)) {
 			return

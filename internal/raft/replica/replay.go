@@ -12,16 +12,24 @@ import (
 // everything applied is committed, even if the log could not record that before a crash.
 func CheckLog(l *raftlog.Log, m *state.Machine) error {
 	applied := m.Applied()
-	first, last := l.Bounds()
-	if first > applied.Index+1 || last < applied.Index {
-		return fmt.Errorf("the raft log holds entries %d to %d, but the state is applied up to entry %d: they do not belong together; "+
-			"move both aside, then restore them from the same backup or, in a cluster, start this member with --auto-rejoin", first, last, applied.Index)
-	}
-	if term, err := l.Term(applied.Index); err != nil || term != applied.Term {
-		return fmt.Errorf("entry %d has term %d in the raft log and term %d in the state (%v): they do not belong together; "+
-			"move both aside, then restore them from the same backup", applied.Index, term, applied.Term, err)
+	if err := CheckContinues(l, applied); err != nil {
+		return err
 	}
 	return l.SetSnapshot(applied.Index, applied.Term, m.ConfState())
+}
+
+// CheckContinues returns an error that wraps ErrLogMismatch if a log does not continue a state at this position.
+func CheckContinues(l *raftlog.Log, applied state.Position) error {
+	first, last := l.Bounds()
+	if first > applied.Index+1 || last < applied.Index {
+		return fmt.Errorf("the raft log holds entries %d to %d, but the state is applied up to entry %d: %w",
+			first, last, applied.Index, ErrLogMismatch)
+	}
+	if term, err := l.Term(applied.Index); err != nil || term != applied.Term {
+		return fmt.Errorf("entry %d has term %d in the raft log and term %d in the state (%v): %w",
+			applied.Index, term, applied.Term, err, ErrLogMismatch)
+	}
+	return nil
 }
 
 // Replay applies all log entries after the applied position, as a running member would. It is for a member that

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"hash/crc32"
+	"io"
 
 	"go.etcd.io/raft/v3"
 	"go.etcd.io/raft/v3/raftpb"
@@ -169,7 +170,11 @@ func (s storedEntries) read(lo uint64, to []*raftpb.Entry) ([]*raftpb.Entry, err
 		n, end := readExtent(pos)
 		start := int64(pos[0].offset)
 		buf := make([]byte, end-start)
-		if _, err := segments[0].file.ReadAt(buf, start); err != nil {
+		_, err := segments[0].file.ReadAt(buf, start)
+		if errors.Is(err, io.EOF) {
+			return nil, &DamagedError{File: segments[0].name, Offset: start, Reason: "the file has become shorter"}
+		}
+		if err != nil {
 			return nil, fmt.Errorf("read segment %s at offset %d: %w", segments[0].name, start, err)
 		}
 		arena := make([]entryMemory, n)
