@@ -32,7 +32,7 @@ func TestErrorsSayWhatToDo(t *testing.T) {
 		code int
 		says string
 	}{
-		{"get a --endpoints " + nobody, cmdline.ExitConnection, "Start a server with \"keelson\""},
+		{"get a --endpoints " + nobody, cmdline.ExitConnection, "start it again with its usual flags"},
 		{"put a 1 --endpoints http://" + nobody, cmdline.ExitConnection, "connection refused"},
 		{"watch a --endpoints " + nobody, cmdline.ExitConnection, "--endpoints HOST:PORT"},
 		{"status --endpoints " + nobody, cmdline.ExitConnection, "no server responds at"},

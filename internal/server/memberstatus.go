@@ -63,7 +63,7 @@ func (s *Server) ownStatus() MemberStatus {
 	return MemberStatus{
 		ID: hex(st.ID), Name: local.Name, Role: s.role(local), Version: version.Keelson(), Revision: int64(s.data.machine.KV().Stats().Rev),
 		Committed: st.Commit, Applied: st.Applied, DataBytes: data,
-		DiskBytes: s.data.engine.Stats().DiskBytes, StallSeconds: s.data.engine.DiskStall().Seconds(),
+		DiskBytes: s.data.engine.Stats().DiskBytes, StallSeconds: s.diskStall().Seconds(),
 		DiskFull: s.jobs.quota.DiskFull(), Backups: s.backupStatus(), CatchingUp: s.cluster.catchingUp(), ReadReplica: s.cluster.replicaStatus(),
 	}
 }

@@ -115,6 +115,7 @@ func open(ctx context.Context, c *config.Config, env Env) (_ *Server, err error)
 	}
 	s.budget = budget.New(env.memory)
 	s.metrics.Add(s.budget.Collectors()...)
+	s.metrics.Add(pausedSeconds(s.pauses))
 	env.lastTransfer.record(s.metrics.Network.SnapshotReceive)
 	// The sockets are opened first, so that a second server with the same addresses does not touch the data.
 	if s.clients, err = openClientListeners(ctx, c, env); err != nil {

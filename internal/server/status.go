@@ -191,7 +191,7 @@ func (s *Server) observeMetrics() {
 		DiskLevel:        func() float64 { return float64(s.env.space.Level()) },
 		HistoryLimit:     func() float64 { return float64(kv.HistoryLimit()) },
 		HistoryBytes:     func() float64 { return float64(s.data.machine.KV().Stats().ArchiveBytes) },
-		DiskStall:        func() float64 { return s.data.engine.DiskStall().Seconds() },
+		DiskStall:        func() float64 { return s.diskStall().Seconds() },
 		OpenReads:        func() float64 { return float64(kv.OpenReads()) },
 		Alarms:           s.alarmMetrics,
 		ClusterVersion:   func() string { return strings.TrimSuffix(webNode{s}.ClusterVersion(), ".0") },

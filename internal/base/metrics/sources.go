@@ -84,7 +84,7 @@ func (b *builder) sourceGauges(sources *atomic.Pointer[Sources]) {
 		{"keelson_storage_disk_pressure", "0 if disk space is ample, 1 if optional files give way, 2 if writes are refused.", func(s *Sources) func() float64 { return s.DiskLevel }},
 		{"keelson_history_limit_bytes", "Bytes of compacted changes that may be kept: --history-max-bytes, or what the disk can spare.", func(s *Sources) func() float64 { return s.HistoryLimit }},
 		{"keelson_history_bytes", "Bytes of the compacted changes that are kept for people; see --history-retention.", func(s *Sources) func() float64 { return s.HistoryBytes }},
-		{"keelson_storage_disk_stall_seconds", "Seconds that a write or sync of the storage engine has been blocked; 0 below 5.", func(s *Sources) func() float64 { return s.DiskStall }},
+		{"keelson_storage_disk_stall_seconds", "Seconds that a write or sync of the state or the raft log has been blocked; 0 below 5.", func(s *Sources) func() float64 { return s.DiskStall }},
 		{"etcd_mvcc_db_open_read_transactions", "Open read views.", func(s *Sources) func() float64 { return s.OpenReads }},
 		{"etcd_debugging_mvcc_watch_stream_total", "Open watch streams.", func(s *Sources) func() float64 { return s.WatchStreams }},
 		{"etcd_debugging_mvcc_watcher_total", "Watchers on all streams.", func(s *Sources) func() float64 { return s.Watchers }},

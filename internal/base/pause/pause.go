@@ -31,8 +31,9 @@ type Monitor struct {
 	log *slog.Logger
 
 	mu     sync.Mutex
-	due    time.Time // of the next sign of life; zero unless Run runs
-	pauses []span    // the oldest first
+	due    time.Time     // of the next sign of life; zero unless Run runs
+	pauses []span        // the oldest first
+	total  time.Duration // of all pauses that have ended
 }
 
 // NewMonitor returns a Monitor, which records pauses while Run runs.
@@ -82,6 +83,7 @@ func (m *Monitor) beat(now time.Time) time.Duration {
 	if ended.to.IsZero() {
 		return 0
 	}
+	m.total += ended.to.Sub(ended.from)
 	m.pauses = append(m.pauses[max(0, len(m.pauses)+1-maxPauses):], ended)
 	return ended.to.Sub(ended.from)
 }
@@ -92,6 +94,14 @@ func (m *Monitor) overdue(now time.Time) span {
 		return span{}
 	}
 	return span{m.due, now}
+}
+
+// Total returns how long the process has been paused since Run began.
+func (m *Monitor) Total() time.Duration {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	ongoing := m.overdue(time.Now())
+	return m.total + ongoing.to.Sub(ongoing.from)
 }
 
 // During returns for how much of the last d the process was paused.

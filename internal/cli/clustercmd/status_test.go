@@ -1,9 +1,13 @@
 package clustercmd
 
 import (
+	"errors"
 	"strings"
 	"testing"
 	"time"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/keelson-db/keelson/internal/cli/cmdline"
 	"github.com/keelson-db/keelson/internal/testing/clitest"
@@ -56,5 +60,20 @@ func TestStatusOfCluster(t *testing.T) {
 	clitest.CheckFacts(t, out, "a1 follower", "b2 leader", "c3 learner")
 	if code != 0 || errs != "" {
 		t.Errorf("exit %d: %s", code, errs)
+	}
+}
+
+func TestStatusWithoutQuorumNamesMembers(t *testing.T) {
+	var members []*pb.Member
+	var list []endpointStatus
+	for i, name := range []string{"a", "b", "c"} {
+		members = append(members, &pb.Member{ID: uint64(i + 1), Name: name, PeerURLs: []string{"peer"}, ClientURLs: []string{name + ":1"}})
+		list = append(list, endpointStatus{endpoint: name + ":1", err: errors.New("no server responds")})
+	}
+	list[0].status, list[0].err = &clientv3.StatusResponse{Header: &pb.ResponseHeader{MemberId: 1}}, nil
+	clitest.CheckFacts(t, describeQuorum(members, list), "1 of 3 voters 2 needed", "Bring back b, c", "keelson recover")
+	list[1].status, list[1].err = &clientv3.StatusResponse{Header: &pb.ResponseHeader{MemberId: 2}, Leader: 1}, nil
+	if text := describeQuorum(members, list); strings.Contains(text, "recover") || nameAt(members, "c:1") != "c" {
+		t.Errorf("with a quorum: %s", text)
 	}
 }

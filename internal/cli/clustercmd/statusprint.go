@@ -24,8 +24,12 @@ func printStatus(p *cmdline.Printer, list []endpointStatus) error {
 		if i > 0 {
 			b.WriteString("\n")
 		}
+		label := one.endpoint
+		if one.name != "" {
+			label = fmt.Sprintf("%s (%s)", one.endpoint, one.name)
+		}
 		if one.err != nil {
-			fmt.Fprintf(&b, "%s: %v\n", one.endpoint, one.err)
+			fmt.Fprintf(&b, "%s: %s\n", label, strings.ReplaceAll(one.err.Error(), "\n", "\n  "))
 			continue
 		}
 		s := one.status
@@ -40,7 +44,7 @@ func printStatus(p *cmdline.Printer, list []endpointStatus) error {
 		case s.Leader == s.Header.GetMemberId():
 			role = "leader"
 		}
-		fmt.Fprintf(&b, "%s: member %x, %s\n", one.endpoint, s.Header.GetMemberId(), role)
+		fmt.Fprintf(&b, "%s: member %x, %s\n", label, s.Header.GetMemberId(), role)
 		fmt.Fprintf(&b, "  version    %s\n", describeVersion(s))
 		fmt.Fprintf(&b, "  revision   %d\n", s.Header.GetRevision())
 		fmt.Fprintf(&b, "  data       %s\n", dataSize(s.DbSize, s.DbSizeInUse))
@@ -104,6 +108,7 @@ func dataSize(total, inUse int64) string {
 
 type jsonStatus struct {
 	Endpoint         string   `json:"endpoint"`
+	Name             string   `json:"name,omitempty"`
 	Error            string   `json:"error,omitempty"`
 	ClusterID        string   `json:"cluster_id,omitempty"`
 	MemberID         string   `json:"member_id,omitempty"`
@@ -132,7 +137,7 @@ type jsonReplica struct {
 
 func printStatusJSON(p *cmdline.Printer, list []endpointStatus) error {
 	for _, one := range list {
-		out := jsonStatus{Endpoint: one.endpoint}
+		out := jsonStatus{Endpoint: one.endpoint, Name: one.name}
 		if one.err != nil {
 			out.Error = one.err.Error()
 		} else {

@@ -74,7 +74,7 @@ func topCommand() *cobra.Command {
 
 // top prints the load once, or again and again until the context is done.
 func top(ctx context.Context, x *cmdline.Connection, o topOptions, out io.Writer) error {
-	if err := useAllMembers(ctx, x); err != nil {
+	if _, err := useAllMembers(ctx, x); err != nil {
 		return err
 	}
 	members := make([]topMember, len(x.Endpoints))

@@ -49,8 +49,12 @@ func (x *Connection) CheckReachable() error {
 	if wrong != nil {
 		return wrong
 	}
-	return &exitCodeError{fmt.Errorf("no server responds at %s\n"+
-		"Start a server with \"keelson\", or give the address of one with --endpoints HOST:PORT", strings.Join(silent, ", ")), ExitConnection}
+	// A bare "keelson" on the machine of a member that is down would begin an empty store.
+	advice := "If a server should run there, read the end of its log and start it again with its usual flags"
+	if x.DefaultEndpoint {
+		advice += ". Otherwise start a new one with \"keelson\", or give the address of one with --endpoints HOST:PORT"
+	}
+	return &exitCodeError{fmt.Errorf("no server responds at %s\n%s", strings.Join(silent, ", "), advice), ExitConnection}
 }
 
 // dialEndpoint opens a connection whose reads and writes fail after dialTimeout. It does not use the caller's

@@ -47,6 +47,9 @@ func (r *Replica) work() consensus.Work {
 // entries or a write to the state's files has taken too long.
 func (r *Replica) Stalled() error { return r.work().Stalled(r.opts.Election) }
 
+// LogWait returns how long the current write to the raft log has taken, 0 if there is none.
+func (r *Replica) LogWait() time.Duration { return r.work().Log }
+
 // TransferLeader transfers leadership to a voter and returns when another member leads. It returns ErrNotLeader on a
 // member that does not lead, ErrBadLeaderTransferee if the target is no voter, and ErrTimeout if the context ends
 // first.

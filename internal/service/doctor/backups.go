@@ -62,7 +62,7 @@ func checkBackupLag(f *Facts, store string) []Finding {
 		}
 		behind, longest, problem = append(behind, m), max(longest, lag), cmp.Or(problem, b.Problem)
 	}
-	const readLog = "journalctl -u keelson -g 'continuous backup' -n 5"
+	const readBackupLog = "journalctl -u keelson -g 'continuous backup' -n 5"
 	switch {
 	case len(behind) == 0:
 		return nil
@@ -72,7 +72,7 @@ func checkBackupLag(f *Facts, store string) []Finding {
 			Happened: fmt.Sprintf("Another member writes the continuous backup to %s, but %s cannot read it%s.", store, list(behind), because(problem)),
 			Meaning:  "The backup is complete. If the member that writes it fails, these members cannot continue it.",
 			Advice:   "Read in the member's log why the store does not answer: look for \"continuous backup\". Give all members access to it.",
-			Command:  readLog,
+			Command:  readBackupLog,
 		}}
 	case longest < maxBackupLag:
 		return []Finding{{
@@ -80,7 +80,7 @@ func checkBackupLag(f *Facts, store string) []Finding {
 			Happened: fmt.Sprintf("The continuous backup in %s fails%s.", store, because(problem)),
 			Meaning:  "A restore may not reach the present state of the cluster.",
 			Advice:   "Correct what the text says. The backup continues by itself.",
-			Command:  readLog,
+			Command:  readBackupLog,
 		}}
 	}
 	return []Finding{{
@@ -88,7 +88,7 @@ func checkBackupLag(f *Facts, store string) []Finding {
 		Happened: fmt.Sprintf("The continuous backup in %s has lacked something for %v%s.", store, longest.Truncate(time.Second), because(problem)),
 		Meaning:  "What was written since then is lost if all members are lost. If this lasts until the log is truncated, that time can never be restored.",
 		Advice:   "Read in the member's log why the store accepts nothing: look for \"continuous backup\". The backup continues by itself.",
-		Command:  readLog,
+		Command:  readBackupLog,
 	}}
 }
 

@@ -32,6 +32,8 @@ type Member struct {
 	// Status is the response to a status request, or nil; then Err says why.
 	Status *clientv3.StatusResponse
 	Err    error
+	// NotReady says why the member fails /readyz; it is empty if it passes or was not asked.
+	NotReady string
 	// Version is Keelson's version; it is empty for an etcd.
 	Version string
 	// First and Last are two samples of the metrics, or nil; then MetricsErr says why.

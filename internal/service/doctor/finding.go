@@ -94,6 +94,7 @@ func Diagnose(f *Facts) *Report {
 		check func(*Facts) []Finding
 	}{
 		{"members and their connections", checkMembers},
+		{"lag and processor time", checkService},
 		{"leader and elections", checkLeader},
 		{"voters and learners", checkVoters},
 		{"read replicas", checkReplicas},
@@ -115,6 +116,8 @@ func Diagnose(f *Facts) *Report {
 		r.Checked = append(r.Checked, subject.name)
 		r.Findings = append(r.Findings, subject.check(f)...)
 	}
+	r.Findings = withoutConsequences(r.Findings)
+	r.Findings = append(r.Findings, checkReadiness(f, r.Findings)...)
 	if !f.aboveDatastore() && f.leader() == nil {
 		withoutLeader(r.Findings)
 		fromReplicasOnly(f, r.Findings)

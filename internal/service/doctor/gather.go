@@ -24,6 +24,9 @@ import (
 // maxMetricsBytes limits the size of a member's metrics; they have about 100 KB.
 const maxMetricsBytes = 16 << 20
 
+// readyTimeout limits the wait for /readyz, which a member without a leader keeps waiting.
+const readyTimeout = 2 * time.Second
+
 // Options configures Gather.
 type Options struct {
 	Client *clientv3.Client
@@ -134,6 +137,9 @@ func (g *gatherer) status(ctx context.Context, m *Member) {
 			if top, err := g.Top(ctx, endpoint); err == nil {
 				m.Top = top
 			}
+			if !m.Learner || m.Replica { // a learner is never ready
+				m.NotReady = g.whyNotReady(ctx, endpoint)
+			}
 			return
 		}
 	}
@@ -164,20 +170,45 @@ func (m *Member) compareClock(s *Metrics, began time.Time, took time.Duration) {
 func (g *gatherer) metrics(ctx context.Context, endpoint string) (*Metrics, error) {
 	ctx, cancel := context.WithTimeout(ctx, g.Timeout)
 	defer cancel()
-	r, err := http.NewRequestWithContext(ctx, http.MethodGet, strings.TrimSuffix(endpoint, "/")+"/metrics", nil)
-	if err != nil {
-		return nil, err
-	}
-	client := http.Client{Transport: &http.Transport{TLSClientConfig: g.TLS, DisableKeepAlives: true}}
-	response, err := client.Do(r)
+	response, err := g.get(ctx, endpoint, "/metrics")
 	if err != nil {
 		return nil, err
 	}
 	defer response.Body.Close()
 	if response.StatusCode != http.StatusOK {
-		return nil, fmt.Errorf("%s answers %s", r.URL, response.Status)
+		return nil, fmt.Errorf("%s answers %s", response.Request.URL, response.Status)
 	}
 	return parseMetrics(time.Now(), io.LimitReader(response.Body, maxMetricsBytes))
+}
+
+// whyNotReady returns the first check of /readyz that fails, or "".
+func (g *gatherer) whyNotReady(ctx context.Context, endpoint string) string {
+	ctx, cancel := context.WithTimeout(ctx, readyTimeout)
+	defer cancel()
+	response, err := g.get(ctx, endpoint, "/readyz")
+	if err != nil {
+		return "" // other rules know why a member is slow
+	}
+	defer response.Body.Close()
+	if response.StatusCode != http.StatusServiceUnavailable {
+		return ""
+	}
+	body, _ := io.ReadAll(io.LimitReader(response.Body, maxMetricsBytes))
+	for line := range strings.Lines(string(body)) {
+		if failed, ok := strings.CutPrefix(line, "[-]"); ok {
+			return strings.TrimSpace(failed)
+		}
+	}
+	return response.Status
+}
+
+func (g *gatherer) get(ctx context.Context, endpoint, path string) (*http.Response, error) {
+	r, err := http.NewRequestWithContext(ctx, http.MethodGet, strings.TrimSuffix(endpoint, "/")+path, nil)
+	if err != nil {
+		return nil, err
+	}
+	client := http.Client{Transport: &http.Transport{TLSClientConfig: g.TLS, DisableKeepAlives: true}}
+	return client.Do(r)
 }
 
 // certificate returns the certificate that a member presents at one of its URLs.

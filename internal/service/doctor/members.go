@@ -6,6 +6,9 @@ import (
 	"strings"
 )
 
+// readLog is the command that shows why a member has stopped.
+const readLog = "journalctl -u keelson -n 20"
+
 // connected reports whether a member is connected to another one, according to its metrics.
 func (m *Member) connected(other *Member) bool {
 	return m.Last.value("etcd_network_active_peers", hex(other.ID)) > 0
@@ -34,10 +37,11 @@ func neverStarted(m *Member) Finding {
 	id := hex(m.ID)
 	return Finding{
 		ID: "member-never-started", Severity: Warning, Certainty: Certain, Members: []string{id},
-		Happened: fmt.Sprintf("Member %s (%s) was added to the cluster, but it has never started.", id, strings.Join(m.PeerURLs, ", ")),
+		Happened: fmt.Sprintf("Member %s (%s) was added to the cluster, but it has never started or is still fetching the state.", id, strings.Join(m.PeerURLs, ", ")),
 		Meaning:  "Unless it is a learner, it counts as a failed voter: the cluster survives fewer failures.",
-		Advice:   "Start it with the flags that \"keelson member add\" has printed, or remove it.",
-		Command:  "keelson member remove " + id, needsLeader: true,
+		Advice: "If it runs, its log shows the progress. Otherwise start it with the flags that \"keelson member add\" has " +
+			"printed. If it was added by mistake, run \"keelson member remove " + id + "\".",
+		Command: readLog,
 	}
 }
 
@@ -58,9 +62,10 @@ func silent(f *Facts, m *Member) []Finding {
 		return []Finding{{
 			ID: "member-unreachable-from-here", Severity: Warning, Certainty: Likely, Members: names([]*Member{m}),
 			Happened: fmt.Sprintf("%s does not answer at %s, but it is connected to %s: %s.", m, strings.Join(m.ClientURLs, ", "), list(with), reason(m.Err)),
-			Meaning:  "The member works. Clients on this machine cannot use it, and it was not examined.",
-			Advice:   "Open its client port in the firewall, or correct its --advertise-client-urls; or run this command on a machine that reaches all members.",
-			Command:  "keelson member list",
+			Meaning:  "The member runs. Clients on this machine cannot use it, and it was not examined.",
+			Advice: "Run this command again: the member may just have been paused, or be overloaded. Otherwise open its client port in " +
+				"the firewall or correct its --advertise-client-urls, or run this command on a machine that reaches all members.",
+			Command: "keelson member list",
 		}}
 	}
 	if m.Last != nil {
@@ -74,14 +79,18 @@ func silent(f *Facts, m *Member) []Finding {
 	if f.leader() != nil && f.quorumIsDown() { // a leader takes up to two election timeouts to notice; then no-leader says it
 		severity = Critical
 	}
-	return []Finding{{
+	advice := "Read the end of its log on its machine. If it has stopped, start it again with the same flags; if it runs, it is " +
+		"paused or cut off."
+	if f.leader() != nil && !f.quorumIsDown() {
+		advice += fmt.Sprintf(" Only if the machine is lost for good, run \"keelson member remove %s\" and let a new member join.", m)
+	}
+	return []Finding{f.explainRefusal(Finding{
 		ID: "member-down", Severity: severity, Certainty: certainty, Members: names([]*Member{m}),
 		Happened: fmt.Sprintf("%s is down: %s.", m, reason(m.Err)),
 		Meaning:  f.remainingFailures(),
-		Advice: "Read the last line of its log and start it again with the same flags. If its machine is lost, remove the member " +
-			"and let a new one join.",
-		Command: "keelson member remove " + m.String(), needsLeader: true,
-	}}
+		Advice:   advice,
+		Command:  readLog,
+	}, m)}
 }
 
 // quorumIsDown reports whether half of the voters or more neither answer nor are connected to a member that does.
@@ -121,10 +130,12 @@ func (f *Facts) remainingFailures() string {
 // finding is about that member.
 func checkConnections(f *Facts) (found []Finding) {
 	lost := map[*Member][]*Member{}
-	all := slices.DeleteFunc(f.measured(), (*Member).cutOff) // see checkReplicas
+	all := slices.DeleteFunc(f.measured(), (*Member).cutOff)      // see checkReplicas
+	all = slices.DeleteFunc(all, (*Member).misjudgesCertificates) // see checkClocks
 	for i, a := range all {
 		for _, b := range all[i+1:] {
-			if !a.connected(b) && !b.connected(a) && (!a.Replica || !b.Replica) {
+			// A member whose answers are lost takes the other one for connected.
+			if (!a.connected(b) || !b.connected(a)) && (!a.Replica || !b.Replica) {
 				lost[a], lost[b] = append(lost[a], b), append(lost[b], a)
 			}
 		}
@@ -150,14 +161,14 @@ func checkConnections(f *Facts) (found []Finding) {
 		case worst.Status != nil && worst.Status.Leader == 0:
 			meaning = fmt.Sprintf("%s has no leader: its clients cannot write, and the cluster survives one failure less.", worst)
 		}
-		found = append(found, Finding{
+		found = append(found, f.explainRefusal(Finding{
 			ID: "members-disconnected", Severity: Warning, Certainty: Certain, Members: names(about),
 			Happened: fmt.Sprintf("%s runs, but has no connection to %s.", worst, list(others)),
 			Meaning:  meaning,
 			Advice: fmt.Sprintf("The log of %s repeats \"no connection to a member\" with the reason: a firewall, a name that does not resolve, or a "+
 				"certificate. From its machine, check that the peer port of the other member answers.", worst),
 			Command: "curl " + strings.Join(others[0].PeerURLs[:1], "") + "/version",
-		})
+		}, worst))
 		for _, other := range others {
 			lost[other] = slices.DeleteFunc(lost[other], func(m *Member) bool { return m == worst })
 		}
@@ -179,7 +190,7 @@ func checkLeader(f *Facts) []Finding {
 			Happened: "No member knows a leader.",
 			Meaning:  "The cluster serves no writes and no linearizable reads. Acknowledged writes are not lost.",
 			Advice: fmt.Sprintf("Start or reconnect members until a majority of the voters runs, %d of %d.", len(f.voters())/2+1, len(f.voters())) +
-				" If they are lost for good, see \"keelson recover --help\".",
+				" Only if they are lost for good, see \"keelson recover --help\".",
 			Command: "keelson member list --stale",
 		}}
 	}
@@ -205,7 +216,8 @@ func checkVoters(f *Facts) (found []Finding) {
 		return nil // there is no quorum
 	}
 	voters := f.voters()
-	if n := len(voters); n%2 == 0 && n > 0 {
+	joining := len(withoutReplicas(f.Members)) > len(voters)
+	if n := len(voters); n%2 == 0 && n > 0 && !joining {
 		found = append(found, Finding{
 			ID: "voters-even", Severity: Warning, Certainty: Certain,
 			Happened: fmt.Sprintf("The cluster has %d voters.", n),
@@ -263,8 +275,8 @@ func checkHosts(voters []*Member) []Finding {
 		ID: "voters-on-one-host", Severity: Warning, Certainty: Certain, Members: names(on[shared]),
 		Happened: fmt.Sprintf("%s run on the same host, %s.", list(on[shared]), shared),
 		Meaning:  "The cluster does not survive the loss of this host.",
-		Advice:   "Let members on other hosts join, and remove those that share one.",
-		Command:  "keelson member remove " + on[shared][0].String(), needsLeader: true,
+		Advice:   "Let members on other hosts join, and then remove those that share one.",
+		Command:  "keelson join " + peerAddress(voters[0]) + " --name NAME --data-dir DIR", needsLeader: true,
 	}
 	if _, local := host(on[shared][0].PeerURLs[0]); local {
 		finding.Severity = Note // only a cluster for trials has addresses that no other machine reaches
@@ -333,13 +345,13 @@ func (f *Facts) describeAlarm(id, kind string) Finding {
 		ID: "alarm-corrupt", Severity: Critical, Certainty: Certain, Members: []string{name},
 		Happened: fmt.Sprintf("The alarm %s is raised for %s: its data differs from that of the others, or its disk has damaged it.", kind, name),
 		Meaning:  "The cluster refuses all writes.",
-		Advice: "Do not clear the alarm. Keep a copy of the member's data directory, check its disk, then remove the member and let it join with " +
-			"an empty directory.",
-		Command: "keelson member remove " + name, needsLeader: true,
+		Advice: "Do not clear the alarm. Read the member's log and check its disk. If it has stopped, start it with --auto-rejoin. " +
+			"Otherwise keep a copy of its data directory, remove the member and let it join with an empty directory.",
+		Command: readLog,
 	}
 	if len(f.voters()) == 1 {
 		finding.Advice = "Do not clear the alarm. Stop the member, keep a copy of its data directory and check its disk, then restore the latest backup."
-		finding.Command, finding.needsLeader = "keelson restore --help", false
+		finding.Command = "keelson restore --help"
 	}
 	return finding
 }

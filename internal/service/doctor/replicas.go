@@ -37,22 +37,23 @@ func checkReplicas(f *Facts) (found []Finding) {
 		}
 		if m.Status == nil {
 			if !m.expired(f.Now) && !f.connectedTo(m) {
-				found = append(found, replicaDown(m))
+				found = append(found, f.explainRefusal(replicaDown(m), m))
 			}
 			continue
 		}
 		state := m.replicaStatus()
 		lag := (time.Duration(state.GetLagMs()) * time.Millisecond).Truncate(time.Second)
 		switch {
+		case m.Last != nil && m.misjudgesCertificates(): // see checkClocks
 		case state.GetCutOff():
-			found = append(found, Finding{
+			found = append(found, f.explainRefusal(Finding{
 				ID: "replica-cut-off", Severity: Warning, Certainty: Certain, Members: names([]*Member{m}),
 				Happened: fmt.Sprintf("The read replica %s reaches no leader, and may lack the writes of the last %v.", m, lag),
 				Meaning:  "It refuses writes and linearizable reads, and its watches are silent. Serializable reads return old data.",
 				Advice: "If the voters have a leader, read in the replica's log why it has \"no connection to a member\". If they are all lost for good, " +
 					"\"keelson recover\" makes a cluster from the replica.",
 				Command: "journalctl -u keelson -g 'no connection' -n 5",
-			})
+			}, m))
 		case lag >= maxReplicaLag && f.leader() != nil:
 			found = append(found, Finding{
 				ID: "replica-behind", Severity: Warning, Certainty: Certain, Members: names([]*Member{m}),
@@ -93,8 +94,9 @@ func replicaDown(m *Member) Finding {
 		ID: "replica-down", Severity: Warning, Certainty: Likely, Members: names([]*Member{m}),
 		Happened: fmt.Sprintf("The read replica %s is down or cut off: %s.", m, reason(m.Err)),
 		Meaning:  "The quorum is not affected. The replica's clients need another member, and it is out of date as a standby.",
-		Advice:   "Start it again with the same flags, or remove it. The leader removes it after --read-replica-remove-after.",
-		Command:  "keelson member remove " + m.String(), needsLeader: true,
+		Advice: "Read the end of its log, and start it again with the same flags. If it is gone for good, the leader removes it " +
+			"after --read-replica-remove-after.",
+		Command: readLog,
 	}
 	if m.Name == "" {
 		one.Happened = fmt.Sprintf("The read replica %s (%s) has not finished joining.", m, strings.Join(m.PeerURLs, ", "))

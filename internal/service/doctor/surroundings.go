@@ -67,6 +67,10 @@ func checkClocks(f *Facts) (found []Finding) {
 			finding.Happened = fmt.Sprintf("The clock of %s is %v %s of the clock of this machine. Either of them may be wrong.",
 				m, off.Abs().Round(time.Millisecond), direction)
 		}
+		if m.Last != nil && m.misjudgesCertificates() {
+			finding.Happened += " It therefore refuses the certificates of other members."
+			finding.Meaning = "It cannot open connections to them, and is cut off when the present ones break."
+		}
 		found = append(found, finding)
 	}
 	return found
@@ -111,6 +115,13 @@ const (
 	certificateCritical = 3 * 24 * time.Hour
 )
 
+// The advice and the command for a certificate that has expired or will soon.
+const (
+	renewCertificate = "Replace the files of the certificate and the key, by a rename. No restart is needed. Certificates of " +
+		"--auto-tls and --peer-auto-tls are renewed by a restart."
+	showCertificate = "openssl x509 -in server.crt -noout -enddate"
+)
+
 // expired reports whether a certificate of a member has expired.
 func (m *Member) expired(now time.Time) bool {
 	return slices.ContainsFunc(m.Certificates, func(c Certificate) bool { return now.After(c.NotAfter) })
@@ -129,6 +140,10 @@ func checkCertificates(f *Facts) (found []Finding) {
 				}
 			}
 		}
+		if refused := f.refusedCertificate(m); refused != nil && !m.expired(f.Now) {
+			found = append(found, refused...)
+			continue
+		}
 		if first == nil {
 			continue
 		}
@@ -137,9 +152,7 @@ func checkCertificates(f *Facts) (found []Finding) {
 			ID: "certificate-expires", Severity: Warning, Certainty: Certain, Members: names([]*Member{m}),
 			Happened: fmt.Sprintf("The certificate of %s at %s expires %s.", m, strings.Join(urls, " and "), when(f.Now, left)),
 			Meaning:  "Then clients and other members cannot open new connections to it.",
-			Advice: "Replace the files of the certificate and the key, by a rename. No restart is needed. Certificates of --auto-tls and " +
-				"--peer-auto-tls are renewed by a restart.",
-			Command: "openssl x509 -in server.crt -noout -enddate",
+			Advice:   renewCertificate, Command: showCertificate,
 		}
 		if left < certificateCritical {
 			finding.Severity = Critical

@@ -49,7 +49,7 @@ func TestBadDay(t *testing.T) {
 	other.Kill9(t)
 	p.seeBanner(other.Name + " is down")
 	p.see("2 of 3 voters")
-	p.see("keelson member remove " + other.Name)
+	p.see("journalctl -u keelson")
 	p.pictures("member-dead")
 	p.press("Cluster")
 	p.see("Load of 2 of 3 members")
