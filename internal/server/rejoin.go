@@ -4,7 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
+	"github.com/keelson-db/keelson/internal/base/ctxtime"
 	"github.com/keelson-db/keelson/internal/base/envelope"
 	"github.com/keelson-db/keelson/internal/config"
 	"github.com/keelson-db/keelson/internal/raft/replica"
@@ -18,6 +20,13 @@ import (
 // hintRejoin is the advice for a member that cannot continue with its data.
 const hintRejoin = "if the other members of its cluster work, start it with --auto-rejoin, which moves the data aside and " +
 	"joins again as a learner, or remove the member and start it as a new one with an empty data directory"
+
+const (
+	// releaseTimeout is how long an engine that has met damage may take to close, so that its files can be set aside.
+	releaseTimeout = 30 * time.Second
+	// releasePoll is the time between two looks at its lock.
+	releasePoll = 50 * time.Millisecond
+)
 
 // isDamage reports whether an error says that a file of the state or the log is damaged or missing.
 func isDamage(err error) bool {
@@ -56,6 +65,9 @@ func rejoin(ctx context.Context, c *config.Config, env Env, cause error, known *
 	if err := files.CheckKeys(d.stateDir()); err != nil {
 		return nil, fmt.Errorf("%w; its data stays as it is: %w", cause, err)
 	}
+	if err := d.awaitRelease(ctx); err != nil {
+		return nil, fmt.Errorf("%w; its data stays as it is, because it is still open: %w", cause, err)
+	}
 	env.Log.Error("this member cannot continue with its data: asking the cluster to let it join again", "error", cause.Error())
 	plan, err := d.requestReplacement(ctx, known)
 	if errors.Is(err, bootstrap.ErrNoOthers) {
@@ -69,6 +81,21 @@ func rejoin(ctx context.Context, c *config.Config, env Env, cause error, known *
 		return nil, fmt.Errorf("join again: %w", err)
 	}
 	return &plan, nil
+}
+
+// awaitRelease waits until the state is not open any more. An engine that has failed goes on closing in the background.
+func (d *localState) awaitRelease(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, releaseTimeout)
+	defer cancel()
+	for {
+		_, err := storage.RecoverSnapshot(d.env.FS, d.stateDir())
+		if !errors.Is(err, storage.ErrLocked) {
+			return err
+		}
+		if !ctxtime.Sleep(ctx, releasePoll) {
+			return err
+		}
+	}
 }
 
 // requestReplacement asks the cluster for a new membership. known may be nil.

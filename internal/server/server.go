@@ -400,10 +400,14 @@ func waitEngine(group *errgroup.Group, engine *storage.Engine) (ended bool, err 
 		return true, err
 	case <-engine.Failed():
 	}
+	timeout := engineFailureTimeout
+	if storage.IsDamage(engine.Err()) {
+		timeout = releaseTimeout
+	}
 	select {
 	case err := <-done:
 		return true, err
-	case <-time.After(engineFailureTimeout):
+	case <-time.After(timeout):
 		return false, engine.Err()
 	}
 }
