@@ -214,8 +214,8 @@ func hintDisk(err error) string {
 	return ""
 }
 
-// openLog opens the log, if there is one, and checks that it continues the state. That comes before the engine is opened
-// for writing, which deletes the tables that a damaged MANIFEST has forgotten.
+// openLog opens the log, if there is one, and checks that it continues the state. That comes before the engine is
+// opened for writing, which deletes the tables that a damaged MANIFEST has forgotten.
 func (d *data) openLog() error {
 	o := d.logOptions()
 	view, err := d.readState()
@@ -247,8 +247,8 @@ func (d *data) openLog() error {
 	return replica.CheckContinues(d.log, view.Applied)
 }
 
-// checkNewLog returns an error if a log without a state belongs to one that is missing or unreadable. A first start that was
-// interrupted leaves a log without entries.
+// checkNewLog returns an error if a log without a state belongs to one that is missing or unreadable. A first start
+// that was interrupted leaves a log without entries.
 func (d *data) checkNewLog() error {
 	first, last := d.log.Bounds()
 	hasTables, err := storage.HasTables(d.env.FS, d.stateDir())

@@ -49,7 +49,7 @@ type Env struct {
 	space        *diskspace.Guard   // guards FS
 	restarted    bool               // an earlier run in the same process has ended
 	lastTransfer *completedTransfer // of that run, or nil
-	rejoined     *bootstrap.Plan    // the membership that the cluster has given this member in place of its last one, or nil
+	rejoined     *bootstrap.Plan    // the new membership that the cluster has given this member, or nil
 
 	foundingLevel uint32 // the feature level that an earlier run has learned from another founder, or 0
 }

@@ -190,8 +190,8 @@ func (ms *members) issueJoinToken() (JoinToken, error) {
 	return JoinToken{Token: token.String(), Join: local.PeerURLs, Expires: until.UTC().Truncate(time.Second)}, nil
 }
 
-// recover implements backend. After a snapshot was fetched, the next start installs it. A member that cannot continue with
-// its data joins again, if it may.
+// recover implements backend. After a snapshot was fetched, the next start installs it. A member that cannot continue
+// with its data joins again, if it may.
 func (ms *members) recover(ctx context.Context, err error) error {
 	ms.env.rejoined = nil
 	if ms.noteFoundingLevel(err) {

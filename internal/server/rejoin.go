@@ -18,8 +18,9 @@ import (
 )
 
 // hintRejoin is the advice for a member that cannot continue with its data.
-const hintRejoin = "if the other members of its cluster work, start it with --auto-rejoin, which moves the data aside and " +
-	"joins again as a learner, or remove the member and start it as a new one with an empty data directory"
+const hintRejoin = "if the other members of its cluster work, start it with --auto-rejoin, " +
+	"which moves the data aside and joins again as a learner, " +
+	"or remove the member and start it as a new one with an empty data directory"
 
 const (
 	// releaseTimeout is how long an engine that has met damage may take to close, so that its files can be set aside.
@@ -35,8 +36,8 @@ func isDamage(err error) bool {
 		errors.Is(err, replica.ErrLogMismatch) || errors.Is(err, errLogMissing) || errors.Is(err, errStateMissing)
 }
 
-// runMesh runs the connections to the other members. If they find that this member has diverged, it records that, so that
-// the member serves nothing after a restart even if it reaches none of them.
+// runMesh runs the connections to the other members. If they find that this member has diverged, it records that, so
+// that the member serves nothing after a restart even if it reaches none of them.
 func (ms *members) runMesh(ctx context.Context) error {
 	err := ms.mesh.Run(ctx)
 	if !errors.Is(err, replica.ErrDiverged) {
@@ -53,9 +54,11 @@ func (ms *members) rejoin(ctx context.Context, cause error) (err error) {
 }
 
 // rejoin replaces a member that cannot continue with its data by a new one, if --auto-rejoin allows it. The cluster is
-// asked first: it agrees only if a quorum works without this member, and until then the data is not touched. known is nil
-// if the member has not started. An error includes the cause and advice.
-func rejoin(ctx context.Context, c *config.Config, env Env, cause error, known *membership.Table) (*bootstrap.Plan, error) {
+// asked first: it agrees only if a quorum works without this member, and until then the data is not touched. known is
+// nil if the member has not started. An error includes the cause and advice.
+func rejoin(
+	ctx context.Context, c *config.Config, env Env, cause error, known *membership.Table,
+) (*bootstrap.Plan, error) {
 	if !c.AutoRejoin || c.ForceNewCluster {
 		return nil, fmt.Errorf("%w; this member cannot continue with this data: %s", cause, hintRejoin)
 	}
@@ -68,7 +71,8 @@ func rejoin(ctx context.Context, c *config.Config, env Env, cause error, known *
 	if err := d.awaitRelease(ctx); err != nil {
 		return nil, fmt.Errorf("%w; its data stays as it is, because it is still open: %w", cause, err)
 	}
-	env.Log.Error("this member cannot continue with its data: asking the cluster to let it join again", "error", cause.Error())
+	env.Log.Error("this member cannot continue with its data: asking the cluster to let it join again",
+		"error", cause.Error())
 	plan, err := d.requestReplacement(ctx, known)
 	if errors.Is(err, bootstrap.ErrNoOthers) {
 		err = fmt.Errorf(`%w; if it has any, start it with "keelson join ADDRESS --auto-rejoin" and its other flags`, err)
@@ -76,7 +80,8 @@ func rejoin(ctx context.Context, c *config.Config, env Env, cause error, known *
 	if err != nil {
 		return nil, fmt.Errorf("%w; its data stays as it is, because it could not join again: %w", cause, err)
 	}
-	env.Log.Warn("the cluster has replaced this member: moving its data aside and joining again", "member", hex(uint64(plan.Local)))
+	env.Log.Warn("the cluster has replaced this member: moving its data aside and joining again",
+		"member", hex(uint64(plan.Local)))
 	if err := setAside(c, env); err != nil {
 		return nil, fmt.Errorf("join again: %w", err)
 	}

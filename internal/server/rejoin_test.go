@@ -145,7 +145,8 @@ func TestNewerCopyStopsAndRejoins(t *testing.T) {
 			for range 2 {
 				served := strings.Count(c.members[2].log.String(), "ready to serve")
 				c.start(2)
-				if err := <-c.members[2].ended; !errors.Is(err, maintenance.ErrDiverged) || !strings.Contains(err.Error(), "--auto-rejoin") {
+				err := <-c.members[2].ended
+				if !errors.Is(err, maintenance.ErrDiverged) || !strings.Contains(err.Error(), "--auto-rejoin") {
 					t.Fatalf("the newer member ends with %v", err)
 				}
 				if strings.Count(c.members[2].log.String(), "ready to serve") != served {
@@ -336,8 +337,8 @@ func dataFiles(t *testing.T, disk vfs.FS) map[string][]byte {
 	return files
 }
 
-// TestDamagedDataStaysWithoutQuorum damages each file of a member whose peers are down. If it cannot start, it must keep
-// every table and segment in its place.
+// TestDamagedDataStaysWithoutQuorum damages each file of a member whose peers are down. If it cannot start, it must
+// keep every table and segment in its place.
 func TestDamagedDataStaysWithoutQuorum(t *testing.T) {
 	t.Parallel()
 	c := newTestCluster(t, "--auto-rejoin")
@@ -351,7 +352,9 @@ func TestDamagedDataStaysWithoutQuorum(t *testing.T) {
 			before := dataFiles(t, m.fs)
 			c.start(2)
 			asks := func() bool { return strings.Contains(m.log.String(), "could not add this one yet") }
-			c.await(2, kind+" "+how, func() bool { return asks() || strings.Contains(m.log.String(), "no connection to a member") })
+			c.await(2, kind+" "+how, func() bool {
+				return asks() || strings.Contains(m.log.String(), "no connection to a member")
+			})
 			m.stop()
 			<-m.ended
 			if !asks() {
@@ -376,7 +379,8 @@ func TestWrongKeyIsNoDamage(t *testing.T) {
 	t.Parallel()
 	// The command answers with a wrong data key instead of failing if its own key is wrong.
 	script := filepath.Join(t.TempDir(), "key-command")
-	if err := os.WriteFile(script, []byte("#!/bin/sh\n[ \"$1\" = right ] && exec cat\nhead -c 32 /dev/zero\n"), 0o700); err != nil {
+	const text = "[ \"$1\" = right ] && exec cat\nhead -c 32 /dev/zero\n"
+	if err := os.WriteFile(script, []byte(text), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	command := "--encryption-key=command:/bin/sh " + script

@@ -105,7 +105,8 @@ func (t checkedTable) ReadAt(b []byte, at int64) (int, error) {
 	return n, err
 }
 
-// checkTableRead stops the engine if the error of a read from a table means damage. It returns the error for the reader.
+// checkTableRead stops the engine if the error of a read from a table means damage. It returns the error for the
+// reader.
 func (e *Engine) checkTableRead(name string, err error) error {
 	if errors.Is(err, io.EOF) || errors.Is(err, envelope.ErrDamaged) {
 		err = fmt.Errorf("%w: %s: %w", errDamagedFiles, name, err)

@@ -9,7 +9,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// TestTableDamagedWhileOpen changes a table that the engine has written and not read yet. The read must stop the engine.
+// TestTableDamagedWhileOpen changes a table that the engine has written and not read yet. The read must stop the
+// engine.
 func TestTableDamagedWhileOpen(t *testing.T) {
 	for name, damage := range map[string]func(path string) error{
 		"missing":   os.Remove,

@@ -39,8 +39,8 @@ func (f *FS) CheckKeys(dir string) error {
 	return nil
 }
 
-// tryKey returns the wrapped data key of a file, and whether it decrypts the first frame. The key is nil for a file that
-// has no encrypted frame.
+// tryKey returns the wrapped data key of a file, and whether it decrypts the first frame. The key is nil for a file
+// that has no encrypted frame.
 func (f *FS) tryKey(path string) (wrapped []byte, decrypts bool, err error) {
 	file, err := f.FS.Open(path)
 	if err != nil {

@@ -93,8 +93,8 @@ func nameAt(members []*pb.Member, endpoint string) string {
 	return ""
 }
 
-// describeQuorum says what it means that some members do not respond. Servers with a datastore have no peer URLs and need
-// no quorum.
+// describeQuorum says what it means that some members do not respond. Servers with a datastore have no peer URLs and
+// need no quorum.
 func describeQuorum(members []*pb.Member, list []endpointStatus) string {
 	var voters int
 	var silent []string

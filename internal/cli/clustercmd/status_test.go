@@ -71,7 +71,7 @@ func TestStatusWithoutQuorumNamesMembers(t *testing.T) {
 		list = append(list, endpointStatus{endpoint: name + ":1", err: errors.New("no server responds")})
 	}
 	list[0].status, list[0].err = &clientv3.StatusResponse{Header: &pb.ResponseHeader{MemberId: 1}}, nil
-	clitest.CheckFacts(t, describeQuorum(members, list), "1 of 3 voters 2 needed", "Bring back b, c", "keelson recover")
+	clitest.CheckFacts(t, describeQuorum(members, list), "1 of 3 voters 2 needed b, c recover")
 	list[1].status, list[1].err = &clientv3.StatusResponse{Header: &pb.ResponseHeader{MemberId: 2}, Leader: 1}, nil
 	if text := describeQuorum(members, list); strings.Contains(text, "recover") || nameAt(members, "c:1") != "c" {
 		t.Errorf("with a quorum: %s", text)

@@ -56,8 +56,8 @@ func checksum(e *raftpb.Entry) uint32 {
 // message of that member may then be passed to Receive.
 //
 // The error does not say which of the two is wrong, and it may only mean that this member is a leader that was replaced
-// without noticing. The other member is wrong for certain if the error remains after a linearizable read here that began
-// after the greeting: this member then has everything that the cluster had committed.
+// without noticing. The other member is wrong for certain if the error remains after a linearizable read here that
+// began after the greeting: this member then has everything that the cluster had committed.
 func (c *Core) CompareLogs(g Greeting) error {
 	known, _ := c.config.Members.Get(membership.ID(g.From))
 	if known.Incarnation != 0 && known.Incarnation != g.Incarnation {
@@ -72,7 +72,8 @@ func (c *Core) CompareLogs(g Greeting) error {
 	leads := c.leadsUnopposed()
 	committed := positionAt(c.config.Log, max(c.applied.Index, c.durableCommit))
 	// A leader has everything that was committed before its term, and so does a log with one of its entries.
-	needsCommitted := leads || last.Term > g.Term || g.Committed.Index <= committed.Index || g.Committed.Term < committed.Term
+	needsCommitted := leads || last.Term > g.Term ||
+		g.Committed.Index <= committed.Index || g.Committed.Term < committed.Term
 	switch {
 	case g.Committed == Mark{}: // an earlier release
 		return nil

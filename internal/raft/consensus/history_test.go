@@ -11,8 +11,8 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 )
 
-// history returns three members that have gone through some steps: "put KEY" commits an entry, "elect" begins a term, and
-// "compact" drops the logs.
+// history returns three members that have gone through some steps: "put KEY" commits an entry, "elect" begins a term,
+// and "compact" drops the logs.
 func history(t *testing.T, steps ...string) *cluster {
 	t.Helper()
 	c := newCluster(t, 3, 4, 5)
@@ -84,8 +84,8 @@ func TestOneHistoryIsAccepted(t *testing.T) {
 	}
 }
 
-// TestPausedLeaderAcceptsItsSuccessors greets a leader that has slept through an election. It may doubt the first member
-// that is ahead of it, but not a majority.
+// TestPausedLeaderAcceptsItsSuccessors greets a leader that has slept through an election. It may doubt the first
+// member that is ahead of it, but not a majority.
 func TestPausedLeaderAcceptsItsSuccessors(t *testing.T) {
 	paused, ahead := history(t, "put a"), history(t, "put a", "elect", "put b")
 	leader := paused.leader()

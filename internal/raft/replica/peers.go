@@ -54,7 +54,8 @@ func (r *Replica) CheckGreeting(g Greeting) error {
 	// that has kept its data while the others began anew, so it is not told to give it up.
 	known, _ := r.machine.Members().Get(membership.ID(g.From))
 	if errors.Is(conflict, ErrOtherHistory) && known.Incarnation == g.Incarnation {
-		return fmt.Errorf("%w (its log is committed up to entry %d of term %d)", ErrDiverged, g.Committed.Index, g.Committed.Term)
+		return fmt.Errorf("%w (its log is committed up to entry %d of term %d)",
+			ErrDiverged, g.Committed.Index, g.Committed.Term)
 	}
 	return conflict
 }

@@ -20,7 +20,9 @@ var ErrNoOthers = errors.New("it knows no other member")
 // Replace asks the cluster to replace this member, which still has its data, by a new one. It succeeds only if a quorum
 // works without this member. last is the member's ID and known are the members in its data; both are empty if the data
 // cannot be read.
-func Replace(ctx context.Context, c *config.Config, o Options, last membership.ID, known []membership.Member) (Plan, error) {
+func Replace(
+	ctx context.Context, c *config.Config, o Options, last membership.ID, known []membership.Member,
+) (Plan, error) {
 	p, listed := newPlanner(c, o), initialCluster(c.InitialCluster)
 	if c.DiscoverySRV != "" {
 		listed, _ = p.membersFromSRV(ctx) // the other sources may be enough

@@ -6,9 +6,9 @@
 // with invented facts; test/e2e/doctor injects the faults into real members. An Examiner collects the same facts
 // inside a member, for the console: each member sends a SelfReport over the peer connections.
 //
-// A report names the cause and not its consequences (causes.go). A rule reports nothing rather than something wrong: a wrong
-// advice costs an operator more than a missing one. Its command is a harmless first step.
-// Thresholds are constants beside their rule.
+// A report names the cause and not its consequences (causes.go). A rule reports nothing rather than something wrong: a
+// wrong advice costs an operator more than a missing one. Its command is a harmless first step. Thresholds are
+// constants beside their rule.
 //
 // # Goroutines and limits
 //

@@ -37,8 +37,9 @@ func neverStarted(m *Member) Finding {
 	id := hex(m.ID)
 	return Finding{
 		ID: "member-never-started", Severity: Warning, Certainty: Certain, Members: []string{id},
-		Happened: fmt.Sprintf("Member %s (%s) was added to the cluster, but it has never started or is still fetching the state.", id, strings.Join(m.PeerURLs, ", ")),
-		Meaning:  "Unless it is a learner, it counts as a failed voter: the cluster survives fewer failures.",
+		Happened: fmt.Sprintf("Member %s (%s) was added to the cluster, but it has never started or is still fetching the state.",
+			id, strings.Join(m.PeerURLs, ", ")),
+		Meaning: "Unless it is a learner, it counts as a failed voter: the cluster survives fewer failures.",
 		Advice: "If it runs, its log shows the progress. Otherwise start it with the flags that \"keelson member add\" has " +
 			"printed. If it was added by mistake, run \"keelson member remove " + id + "\".",
 		Command: readLog,
@@ -63,8 +64,9 @@ func silent(f *Facts, m *Member) []Finding {
 			ID: "member-unreachable-from-here", Severity: Warning, Certainty: Likely, Members: names([]*Member{m}),
 			Happened: fmt.Sprintf("%s does not answer at %s, but it is connected to %s: %s.", m, strings.Join(m.ClientURLs, ", "), list(with), reason(m.Err)),
 			Meaning:  "The member runs. Clients on this machine cannot use it, and it was not examined.",
-			Advice: "Run this command again: the member may just have been paused, or be overloaded. Otherwise open its client port in " +
-				"the firewall or correct its --advertise-client-urls, or run this command on a machine that reaches all members.",
+			Advice: "Run this command again: the member may just have been paused, or be overloaded. " +
+				"Otherwise open its client port in the firewall or correct its --advertise-client-urls, " +
+				"or run this command on a machine that reaches all members.",
 			Command: "keelson member list",
 		}}
 	}
@@ -79,10 +81,11 @@ func silent(f *Facts, m *Member) []Finding {
 	if f.leader() != nil && f.quorumIsDown() { // a leader takes up to two election timeouts to notice; then no-leader says it
 		severity = Critical
 	}
-	advice := "Read the end of its log on its machine. If it has stopped, start it again with the same flags; if it runs, it is " +
-		"paused or cut off."
+	advice := "Read the end of its log on its machine. If it has stopped, start it again with the same flags; " +
+		"if it runs, it is paused or cut off."
 	if f.leader() != nil && !f.quorumIsDown() {
-		advice += fmt.Sprintf(" Only if the machine is lost for good, run \"keelson member remove %s\" and let a new member join.", m)
+		advice += fmt.Sprintf(" Only if the machine is lost for good, run \"keelson member remove %s\" "+
+			"and let a new member join.", m)
 	}
 	return []Finding{f.explainRefusal(Finding{
 		ID: "member-down", Severity: severity, Certainty: certainty, Members: names([]*Member{m}),
@@ -345,7 +348,8 @@ func (f *Facts) describeAlarm(id, kind string) Finding {
 		ID: "alarm-corrupt", Severity: Critical, Certainty: Certain, Members: []string{name},
 		Happened: fmt.Sprintf("The alarm %s is raised for %s: its data differs from that of the others, or its disk has damaged it.", kind, name),
 		Meaning:  "The cluster refuses all writes.",
-		Advice: "Do not clear the alarm. Read the member's log and check its disk. If it has stopped, start it with --auto-rejoin. " +
+		Advice: "Do not clear the alarm. Read the member's log and check its disk. " +
+			"If it has stopped, start it with --auto-rejoin. " +
 			"Otherwise keep a copy of its data directory, remove the member and let it join with an empty directory.",
 		Command: readLog,
 	}

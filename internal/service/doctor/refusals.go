@@ -40,9 +40,11 @@ func (f *Facts) explainRefusal(one Finding, m *Member) Finding {
 			"members. If no majority agrees, \"keelson recover\" compares the directories."
 	}
 	for _, r := range []struct{ reason, why, advice string }{
-		{metrics.RefusedDiverged, "the logs have diverged, as after machines were restored from copies of different moments", rejoin},
+		{metrics.RefusedDiverged,
+			"the logs have diverged, as after machines were restored from copies of different moments", rejoin},
 		{metrics.RefusedDataLost, "its data directory was wiped or replaced by an older copy", rejoin},
-		{metrics.RefusedRelease, "its release is too old for this cluster", "Start it with the release of the other members."},
+		{metrics.RefusedRelease, "its release is too old for this cluster",
+			"Start it with the release of the other members."},
 	} {
 		if by := f.refusers(m, r.reason); len(by) > 0 {
 			one.Happened += fmt.Sprintf(" It was refused by %s: %s.", list(by), r.why)
@@ -53,7 +55,8 @@ func (f *Facts) explainRefusal(one Finding, m *Member) Finding {
 	return one
 }
 
-// refusedCertificate reports a certificate that only the members have seen, because its owner cannot be reached from here.
+// refusedCertificate reports a certificate that only the members have seen, because its owner cannot be reached from
+// here.
 func (f *Facts) refusedCertificate(m *Member) []Finding {
 	var by []*Member
 	for _, other := range f.refusers(m, metrics.RefusedCertificate) {
@@ -66,9 +69,10 @@ func (f *Facts) refusedCertificate(m *Member) []Finding {
 	}
 	return []Finding{{
 		ID: "certificate-expired", Severity: Critical, Certainty: Likely, Members: names([]*Member{m}),
-		Happened: fmt.Sprintf("The peer certificate of %s was refused by %s: it has expired or is not yet valid.", m, list(by)),
-		Meaning:  "Other members cannot open new connections to it.",
-		Advice:   renewCertificate, Command: showCertificate,
+		Happened: fmt.Sprintf("The peer certificate of %s was refused by %s: it has expired or is not yet valid.",
+			m, list(by)),
+		Meaning: "Other members cannot open new connections to it.",
+		Advice:  renewCertificate, Command: showCertificate,
 	}}
 }
 

@@ -94,8 +94,8 @@ func replicaDown(m *Member) Finding {
 		ID: "replica-down", Severity: Warning, Certainty: Likely, Members: names([]*Member{m}),
 		Happened: fmt.Sprintf("The read replica %s is down or cut off: %s.", m, reason(m.Err)),
 		Meaning:  "The quorum is not affected. The replica's clients need another member, and it is out of date as a standby.",
-		Advice: "Read the end of its log, and start it again with the same flags. If it is gone for good, the leader removes it " +
-			"after --read-replica-remove-after.",
+		Advice: "Read the end of its log, and start it again with the same flags. " +
+			"If it is gone for good, the leader removes it after --read-replica-remove-after.",
 		Command: readLog,
 	}
 	if m.Name == "" {

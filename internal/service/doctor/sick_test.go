@@ -80,7 +80,8 @@ func sickCases(t *testing.T) []ruleCase {
 		}, "alarm-corrupt critical certain m3", "CORRUPT"},
 		{"not ready for another reason", func(f *Facts) { f.Members[2].NotReady = "it is out of sorts" },
 			"member-not-ready warning certain m3", "out of sorts"},
-		{"joining again", func(f *Facts) { f.Members[2].Learner = true }, "learner-not-promoted warning likely m3", "learner"},
+		{"joining again", func(f *Facts) { f.Members[2].Learner = true },
+			"learner-not-promoted warning likely m3", "learner"},
 	}
 }
 

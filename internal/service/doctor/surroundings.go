@@ -117,8 +117,8 @@ const (
 
 // The advice and the command for a certificate that has expired or will soon.
 const (
-	renewCertificate = "Replace the files of the certificate and the key, by a rename. No restart is needed. Certificates of " +
-		"--auto-tls and --peer-auto-tls are renewed by a restart."
+	renewCertificate = "Replace the files of the certificate and the key, by a rename. No restart is needed. " +
+		"Certificates of --auto-tls and --peer-auto-tls are renewed by a restart."
 	showCertificate = "openssl x509 -in server.crt -noout -enddate"
 )
 
