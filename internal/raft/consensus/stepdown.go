@@ -176,8 +176,9 @@ func (c *Core) transferBeforeRemoval() bool {
 	return true
 }
 
-// successor returns the voter that should lead next: of the responsive ones that hold the log up to minMatch, the one
-// with the highest priority, then the longest log; 0 if there is none.
+// successor returns the voter that should lead next, of the responsive ones that hold the log up to minMatch; 0 if
+// there is none. Priority decides only among those that hold everything committed, because nobody can write while the
+// successor catches up.
 func (c *Core) successor(minMatch uint64) uint64 {
 	type candidate struct {
 		id       uint64
@@ -194,7 +195,10 @@ func (c *Core) successor(minMatch uint64) uint64 {
 		return 0
 	}
 	return slices.MaxFunc(all, func(a, b candidate) int {
-		return cmp.Or(cmp.Compare(a.priority, b.priority), cmp.Compare(a.match, b.match), cmp.Compare(b.id, a.id))
+		return cmp.Or(
+			cmp.Compare(min(a.match, c.view.Commit), min(b.match, c.view.Commit)),
+			cmp.Compare(a.priority, b.priority), cmp.Compare(a.match, b.match), cmp.Compare(b.id, a.id),
+		)
 	}).id
 }
 
