@@ -24,6 +24,8 @@ const (
 	minDeadElections = 10
 	// minCompareInterval is the shortest interval between two comparisons of the members' states.
 	minCompareInterval = time.Second
+	// maxCatchUpWriteDelay is the largest --catch-up-write-delay. A longer one would make writes time out.
+	maxCatchUpWriteDelay = time.Second
 )
 
 // errRemoveDeadAfterTooShort is returned (wrapped) for a value below minDeadElections.
@@ -68,6 +70,8 @@ type Cluster struct {
 	SnapshotCatchUpEntries uint64
 	// SnapshotRate limits a snapshot transfer to another member, in bytes per second; 0 means no limit.
 	SnapshotRate uint64
+	// CatchUpWriteDelay is how long the leader may delay a write so that a slow member catches up; 0 delays none.
+	CatchUpWriteDelay time.Duration
 	// CompareInterval is the interval of consistency checks between the members; 0 disables them.
 	CompareInterval time.Duration
 	// LeaderPriority is this member's rank as a leader: of two up-to-date voters, the one with the higher number leads.
@@ -122,6 +126,9 @@ func (c *Config) validateCluster(raw *rawFlags) (err error) {
 		return errors.New("membership: too many learner members in cluster")
 	case c.LeaderPriority < -maxLeaderPriority || c.LeaderPriority > maxLeaderPriority:
 		return fmt.Errorf("--leader-priority=%d is not between -%d and %d", c.LeaderPriority, maxLeaderPriority, maxLeaderPriority)
+	case c.CatchUpWriteDelay > maxCatchUpWriteDelay:
+		return fmt.Errorf("--catch-up-write-delay=%v is above %v, so writes would time out: try 200ms",
+			c.CatchUpWriteDelay, maxCatchUpWriteDelay)
 	case c.CompareInterval != 0 && c.CompareInterval < minCompareInterval:
 		return fmt.Errorf("--compare-interval=%v is below %v: use 0 to disable the comparison", c.CompareInterval, minCompareInterval)
 	case c.AutopilotRemoveDeadAfter != 0 && c.AutopilotRemoveDeadAfter < minDeadElections*c.ElectionTimeout:

@@ -17,7 +17,7 @@ func TestClusterDefaultsMatchEtcd(t *testing.T) {
 		"CertFile: KeyFile: TrustedCAFile: ServerName: InsecureTransport:true InsecureSkipVerify:false User: Password: AuthToken:} " +
 		"Join:[] JoinToken: ReadReplica:false ReadReplicaRemoveAfter:24h0m0s AutoRejoin:false " + fmt.Sprintf("PeerTLS:%+v", c.PeerTLS) + " PeerAutoTLS:false PeerLocalAddress:invalid IP " +
 		"RaftReadTimeout:5s RaftWriteTimeout:5s ForceNewCluster:false StrictReconfigCheck:true MaxLearners:1 InitialElectionTickAdvance:true " +
-		"SnapshotCatchUpEntries:5000 SnapshotRate:0 CompareInterval:10s " +
+		"SnapshotCatchUpEntries:5000 SnapshotRate:0 CatchUpWriteDelay:0s CompareInterval:10s " +
 		"LeaderPriority:0 LeaderLeaseReads:false AutopilotPromote:false AutopilotRemoveDeadAfter:0s Backups:[] BackupRetention:[{Age:168h0m0s Step:0s}] BackupVerify:0s}"
 	if got != want {
 		t.Errorf("got  %s\nwant %s", got, want)
@@ -157,6 +157,7 @@ func TestInvalidClusterSettingsAreRejected(t *testing.T) {
 			"use at least 10 election timeouts (10s), or 0 to remove none"},
 		{"--leader-priority=1001", "--leader-priority=1001 is not between -1000 and 1000"},
 		{"--leader-priority=-1001", "--leader-priority=-1001 is not between -1000 and 1000"},
+		{"--catch-up-write-delay=2s", "--catch-up-write-delay=2s is above 1s, so writes would time out: try 200ms"},
 		{"--compare-interval=999ms", "--compare-interval=999ms is below 1s: use 0 to disable the comparison"},
 		{"--autopilot-remove-dead-after=-1h", "--autopilot-remove-dead-after is too short (-1h0m0s): it would permanently remove a member that is being restarted; " +
 			"use at least 10 election timeouts (10s), or 0 to remove none"},

@@ -41,7 +41,7 @@ config-file version`
 // keelsonFlags returns the flags that etcd does not have.
 const keelsonFlags = `datastore datastore-tables backup backup-retention backup-verify encryption-key encrypt-data
 alarm-self-clear join join-token auto-rejoin leader-priority leader-lease-reads autopilot-promote
-read-replica read-replica-remove-after autopilot-remove-dead-after snapshot-rate compare-interval grpc-transport enable-console audit-log audit-log-policy
+read-replica read-replica-remove-after autopilot-remove-dead-after snapshot-rate catch-up-write-delay compare-interval grpc-transport enable-console audit-log audit-log-policy
 history-retention history-max-bytes import-partial memory-limit`
 
 // oldFlags returns the flags of older etcd releases.

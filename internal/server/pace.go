@@ -10,8 +10,12 @@ import (
 )
 
 // paceWrites delays writes while this member leads and another one replays the log without gaining on it: see catchup.Pacer.
+// It does so only if the operator has asked for it.
 func (ms *members) paceWrites(ctx context.Context) error {
-	pacer := catchup.Pacer{Log: ms.log}
+	pacer := catchup.Pacer{Limit: ms.config.CatchUpWriteDelay, Log: ms.log}
+	if pacer.Limit == 0 {
+		return nil
+	}
 	revision := func() int64 { return int64(ms.data.machine.KV().Stats().Rev) }
 	var delay time.Duration
 	var logged time.Time
@@ -28,7 +32,7 @@ func (ms *members) paceWrites(ctx context.Context) error {
 		case next > 0 && (delay == 0 || time.Since(logged) >= replayLogInterval):
 			logged = time.Now()
 			ms.log.Warn("delaying writes, so that a member that replays the log more slowly than it grows can catch up",
-				"delay", next.Round(100*time.Microsecond).String(), "limit", catchup.MaxWriteDelay.String())
+				"delay", next.Round(100*time.Microsecond).String(), "catch-up-write-delay", pacer.Limit.String())
 		}
 		if next != delay {
 			delay = next

@@ -1,5 +1,5 @@
 // Package catchup follows members that are catching up: it decides which part of the raft log the cluster keeps for them and
-// by how much it slows down for them (Pacer), and estimates how long they will take.
+// by how much it slows down for them if the operator asks for that (Pacer), and estimates how long they will take.
 //
 // A member catches up in three phases. It fetches a snapshot, installs it, and replays the log after it. Any voter may become
 // the leader meanwhile, so all of them keep that log. The member that knows what is needed tells them once a second: the source

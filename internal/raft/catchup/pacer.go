@@ -7,9 +7,7 @@ import (
 )
 
 const (
-	// MaxWriteDelay bounds how long the leader delays a write for members that replay the log.
-	MaxWriteDelay = 200 * time.Millisecond
-	// MaxFutilePacing is how long writes have MaxWriteDelay for a member that does not gain even so.
+	// MaxFutilePacing is how long writes have the longest delay for a member that does not gain even so.
 	MaxFutilePacing = time.Minute
 	// MaxPacingTime bounds how long writes are delayed for one member in all.
 	MaxPacingTime = time.Hour
@@ -22,6 +20,7 @@ const (
 // Pacer decides by how much the leader delays writes, so that members that replay the log gain on it. It aims at writes at half to
 // three quarters of a member's speed. It counts revisions, because a delay makes entries fewer and larger. One goroutine uses it.
 type Pacer struct {
+	Limit   time.Duration // the longest delay that the operator allows
 	Log     *slog.Logger
 	members map[uint64]*pace
 }
@@ -47,10 +46,10 @@ func (p *Pacer) Delay(now time.Time, revision int64, replaying map[uint64]int64)
 			continue
 		}
 		if replayed := reached - m.member; replayed > 0 && !m.exhausted() {
-			m.adjust(min(now.Sub(m.seen), 2*PaceInterval), revision-m.leader, replayed)
+			m.adjust(p.Limit, min(now.Sub(m.seen), 2*PaceInterval), revision-m.leader, replayed)
 			if m.exhausted() {
 				p.Log.Warn("writes are not delayed any longer for a member that is too slow, so it may never catch up: "+
-					"lower the write rate, or give that member a faster disk, processor or network",
+					"raise --catch-up-write-delay, or give that member a faster disk, processor or network",
 					"member", strconv.FormatUint(id, 16), "revisions-behind", revision-reached)
 				continue
 			}
@@ -69,11 +68,11 @@ func (p *Pacer) Delay(now time.Time, revision int64, replaying map[uint64]int64)
 func (m *pace) exhausted() bool { return m.futile >= MaxFutilePacing || m.paced >= MaxPacingTime }
 
 // adjust takes how many revisions were written and replayed in the time that has passed.
-func (m *pace) adjust(passed time.Duration, written, replayed int64) {
+func (m *pace) adjust(limit, passed time.Duration, written, replayed int64) {
 	if m.delay > 0 {
 		m.paced += passed
 	}
-	if m.delay == MaxWriteDelay && written >= replayed {
+	if m.delay == limit && written >= replayed {
 		m.futile += passed
 	} else {
 		m.futile = 0
@@ -81,7 +80,7 @@ func (m *pace) adjust(passed time.Duration, written, replayed int64) {
 	switch {
 	case m.delay == 0 && 10*written < 9*replayed: // it gains without help
 	case 4*written > 3*replayed:
-		m.delay = min(max(m.delay*3/2, minWriteDelay), MaxWriteDelay)
+		m.delay = min(max(m.delay*3/2, minWriteDelay), limit)
 	case 2*written < replayed:
 		if m.delay = m.delay * 3 / 4; m.delay < minWriteDelay {
 			m.delay = 0

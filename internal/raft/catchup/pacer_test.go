@@ -18,6 +18,7 @@ type chase struct {
 
 func newChase(backlog int64) *chase {
 	c := &chase{now: at(0), leader: backlog}
+	c.pacer.Limit = 200 * time.Millisecond
 	c.pacer.Log = slog.New(slog.NewTextHandler(&c.log, nil))
 	return c
 }
