@@ -63,7 +63,7 @@ func (d *data) join(ctx context.Context, plan bootstrap.Plan) error {
 // fetchWithLocalMember fetches a snapshot whose member list contains this member.
 func (d *data) fetchWithLocalMember(ctx context.Context, w fetchRequest) error {
 	for try := 1; ; try++ {
-		if err := d.fetch(ctx, w); err != nil {
+		if err := d.fetchWhenRoom(ctx, w); err != nil {
 			return err
 		}
 		view, err := state.ReadDir(storage.Options{FS: d.env.FS, Dir: storage.SnapshotReadyDir(d.stateDir()), Logger: d.env.Log})
@@ -125,6 +125,7 @@ func (d *data) installSnapshot() error {
 	if _, err := storage.InstallSnapshot(d.env.FS, d.stateDir()); err != nil {
 		return err
 	}
+	d.installed = true
 	d.env.Log.Info("installed a fetched snapshot", "index", at.Index, "term", at.Term)
 	return nil
 }

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -8,6 +9,7 @@ import (
 
 	"github.com/keelson-db/keelson/internal/base/metrics"
 	"github.com/keelson-db/keelson/internal/config"
+	"github.com/keelson-db/keelson/internal/raft/catchup"
 	"github.com/keelson-db/keelson/internal/raft/snaptransfer"
 	"github.com/keelson-db/keelson/internal/state/membership"
 )
@@ -63,10 +65,11 @@ type fetchRequest struct {
 	log      uint64 // ID of the raft log that continues the snapshot
 	minIndex uint64 // minimum applied index
 	sources  []string
+	outpaced bool // the member has not caught up since its last snapshot
 }
 
 // catchUp fetches a snapshot when the leader reports that its log no longer has the entries that this member needs. It
-// then returns ErrSnapshotFetched.
+// then returns ErrSnapshotFetched, or a *discardState if the member's own state has to make room first.
 func (ms *members) catchUp(ctx context.Context) error {
 	for {
 		select {
@@ -75,29 +78,45 @@ func (ms *members) catchUp(ctx context.Context) error {
 		case <-ms.replica.SnapshotNotify():
 		}
 		behind := ms.replica.NeededSnapshot()
+		reached := func() bool { return ms.replica.Status().Applied >= behind.Index }
+		if reached() {
+			continue // another leader's log went back far enough
+		}
 		ms.log.Warn("this member has fallen behind the leader's raft log: fetching a snapshot, and serving its present data until then",
 			"leader", hex(behind.From), "index", behind.Index, "applied", ms.replica.Status().Applied)
 		err := ms.fetchState(ctx, behind.Index)
-		if err == nil {
+		noRoom, tooLarge := errors.AsType[*snaptransfer.NoRoomError](err)
+		switch {
+		case err == nil:
 			return ErrSnapshotFetched
-		}
-		if ctx.Err() != nil {
+		case ctx.Err() != nil:
 			return nil
+		case tooLarge && ms.mayDiscardState(noRoom):
+			return ms.planDiscard(behind.Index)
+		case tooLarge:
+			ms.data.awaitRoom(ctx, noRoom, reached)
+		default:
+			ms.log.Warn("fetching a snapshot failed: trying again when the leader asks for it", "error", err.Error())
 		}
-		ms.log.Warn("fetching a snapshot failed: trying again when the leader asks for it", "error", err.Error())
 	}
 }
 
-// fetchState fetches a snapshot from one of the other members.
-func (ms *members) fetchState(ctx context.Context, least uint64) (err error) {
+// fetchState fetches a snapshot from one of the other members. If all fail, the error joins theirs.
+func (ms *members) fetchState(ctx context.Context, least uint64) error {
 	members, received := ms.data.machine.Members(), ms.metrics.Network.SnapshotReceive
-	err = errors.New("fetch a snapshot: there is no other member to fetch it from")
+	request := fetchRequest{
+		local: members.LocalID(), cluster: members.ClusterID(), log: ms.data.log.ID(), minIndex: least,
+		outpaced: ms.data.installed && !ms.hasCaughtUp() && !members.LocalIsReplica(),
+	}
+	if request.outpaced {
+		ms.env.reportObstacle(catchup.Status{Phase: catchup.Fetching, Outpaced: true})
+	}
+	var failures error
 	for _, m := range ms.fetchSources() {
 		from, start := hex(uint64(m.ID)), time.Now()
+		request.sources = m.PeerURLs
 		received.Inflight.WithLabelValues(from).Inc()
-		err = ms.data.fetch(ctx, fetchRequest{
-			local: members.LocalID(), cluster: members.ClusterID(), log: ms.data.log.ID(), minIndex: least, sources: m.PeerURLs,
-		})
+		err := ms.data.fetch(ctx, request)
 		received.Inflight.WithLabelValues(from).Dec()
 		if err == nil {
 			ms.lastTransfer = &completedTransfer{from: from, took: time.Since(start)}
@@ -107,8 +126,9 @@ func (ms *members) fetchState(ctx context.Context, least uint64) (err error) {
 			return err
 		}
 		received.Failures.WithLabelValues(from).Inc()
+		failures = errors.Join(failures, err)
 	}
-	return err
+	return cmp.Or(failures, errors.New("fetch a snapshot: there is no other member to fetch it from"))
 }
 
 // fetchSources returns the other voters in the order in which they are tried: followers first, to spare the leader, and
@@ -139,7 +159,7 @@ func (ms *members) fetchSources() []membership.Member {
 // fetch fetches a snapshot into the directory beside the state.
 func (d *data) fetch(ctx context.Context, w fetchRequest) error {
 	progress := new(snaptransfer.Progress)
-	ended := d.reportTransferProgress(progress)
+	ended := d.reportTransferProgress(progress, w.outpaced)
 	_, err := snaptransfer.Fetch(ctx, d.peers.client, w.sources, snaptransfer.FetchOptions{
 		FS: d.env.FS, Dir: d.stateDir(), Cluster: w.cluster, Local: w.local, Log: w.log, MinIndex: w.minIndex,
 		Files: true, RowBytes: maxRowBytes(d.config), Progress: progress, Logger: d.env.Log,

@@ -50,6 +50,7 @@ type data struct {
 	peers           *peerListeners
 	log             *raftlog.Log
 	firstStart      bool                           // this start created the initial state
+	installed       bool                           // this start installed a snapshot
 	changedPeerURLs []string                       // new peer URLs to publish, or nil
 	fetching        atomic.Pointer[catchup.Status] // nil unless a snapshot is being fetched
 }
@@ -101,6 +102,9 @@ func (d *data) open(ctx context.Context) (err error) {
 		return err
 	}
 	waits, err := storage.RecoverSnapshot(d.env.FS, d.stateDir())
+	if err == nil && !waits {
+		waits, err = d.replaceDiscarded(ctx)
+	}
 	if err != nil {
 		return err
 	}

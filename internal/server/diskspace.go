@@ -21,7 +21,7 @@ func (e *Env) guardDisk(c *config.Config) {
 	e.space = diskspace.New(diskspace.Options{
 		FS: e.plainFS, StateDir: dir.StateDir(), WALDir: c.WALDir, Logger: e.Log,
 		Temporary: []string{
-			storage.ScratchPrefix(dir.FS, dir.StateDir()), storage.SnapshotBuildDir(dir.StateDir()), dir.File(datadir.BackupVerifyDir),
+			storage.ScratchPrefix(dir.FS, dir.StateDir()), dir.File(datadir.BackupVerifyDir),
 			storage.CheckpointPrefix(dir.FS, dir.StateDir()),
 		},
 	})

@@ -197,6 +197,9 @@ func (ms *members) recover(ctx context.Context, err error) error {
 	if ms.noteFoundingLevel(err) {
 		return nil
 	}
+	if plan, ok := errors.AsType[*discardState](err); ok {
+		return ms.data.markDiscarded(plan)
+	}
 	removed := errors.Is(err, replication.ErrRemoved)
 	// A member that was removed without ever having followed a leader has started with an empty data directory as its
 	// predecessor, because no other member answered at that moment.

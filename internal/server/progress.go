@@ -22,11 +22,18 @@ func (e Env) reportProgress(format string, args ...any) {
 	}
 }
 
+// reportObstacle tells the operator why this member does not catch up.
+func (e Env) reportObstacle(s catchup.Status) {
+	cause, remedy := s.Obstacle()
+	e.Log.Warn("this member cannot catch up: "+cause, "hint", remedy)
+	e.reportProgress("this member cannot catch up: %s; %s", cause, remedy)
+}
+
 // reportTransferProgress regularly shows the progress of a snapshot transfer, also in the member's status, until the returned
 // function is called with the result.
-func (d *data) reportTransferProgress(p *snaptransfer.Progress) (ended func(error)) {
+func (d *data) reportTransferProgress(p *snaptransfer.Progress, outpaced bool) (ended func(error)) {
 	e := d.env
-	d.fetching.Store(&catchup.Status{Phase: catchup.Fetching})
+	d.fetching.Store(&catchup.Status{Phase: catchup.Fetching, Outpaced: outpaced})
 	start, done := time.Now(), make(chan struct{})
 	ctx, stop := context.WithCancel(context.Background())
 	go func() {
@@ -36,7 +43,9 @@ func (d *data) reportTransferProgress(p *snaptransfer.Progress) (ended func(erro
 			if status == nil {
 				continue
 			}
-			d.fetching.Store(status)
+			shown := *status
+			shown.Outpaced = outpaced
+			d.fetching.Store(&shown)
 			if n, total := p.Done.Load(), p.Total.Load(); status.Left > 0 {
 				e.reportProgress("fetching the state: %s of about %s at %s, %s", humanize.Bytes(uint64(n)), humanize.Bytes(uint64(total)),
 					formatRate(n, start), status.TimeLeft())

@@ -15,37 +15,63 @@ const (
 	replayPoll = 20 * time.Millisecond
 	// replayLogInterval is the time between two log lines about the progress.
 	replayLogInterval = 5 * time.Second
+	// backlogCheckInterval is how often a member that has caught up checks that it still has. Each check is a request
+	// to the leader.
+	backlogCheckInterval = 5 * time.Second
 )
 
-// followReplay reports how far this member is behind the leader after its start, and closes caughtUp when it no longer is.
+// followReplay reports how far this member is behind the leader, whenever it is. It closes caughtUp when the member has
+// caught up after its start.
 func (ms *members) followReplay(ctx context.Context) error {
-	estimator, began := catchup.Estimator{Phase: catchup.Replaying}, time.Now()
+	if !ms.reportBacklog(ctx) {
+		return nil
+	}
+	close(ms.caughtUp)
+	for range ctxtime.Ticks(ctx, backlogCheckInterval) {
+		ms.reportBacklog(ctx)
+	}
+	return nil
+}
+
+// reportBacklog keeps the member's status up to date until it has caught up. It returns false if ctx is done first.
+func (ms *members) reportBacklog(ctx context.Context) bool {
+	var replay catchup.Replay
 	var logged time.Time
-	for ctx.Err() == nil {
+	for began := time.Now(); ctx.Err() == nil; {
 		goal, ok := ms.leaderCommit(ctx)
 		if !ok {
 			ctxtime.Sleep(ctx, 5*replayPoll)
 			continue
 		}
-		status := estimator.Observe(time.Now(), goal-min(goal, ms.replica.Status().Applied))
+		status := replay.Observe(time.Now(), goal, ms.replica.Status().Applied)
 		if ms.appliesInTime(ctx, goal) {
 			if ms.replaying.Swap(nil) != nil {
 				ms.log.Info("this member has caught up with the leader", "took", time.Since(began).Round(time.Second).String())
 			}
-			close(ms.caughtUp)
-			return nil
+			return true
 		}
 		if ms.data.fetching.Load() != nil || time.Since(began) < 2*maxCaughtUpDelay {
 			continue // there is no rate to report
+		}
+		if ms.data.machine.Members().LocalIsReplica() {
+			status.Outpaced = false // writes are never delayed for it, and it reports its lag anyway
 		}
 		ms.replaying.Store(&status)
 		ms.env.reportProgress("replaying the log: %d entries behind, %s", status.Left, status.TimeLeft())
 		if time.Since(logged) >= replayLogInterval {
 			logged = time.Now()
-			ms.log.Info("catching up with the leader", "entries-behind", status.Left, "estimate", status.TimeLeft())
+			ms.logBacklog(status)
 		}
 	}
-	return nil
+	return false
+}
+
+func (ms *members) logBacklog(s catchup.Status) {
+	if s.Outpaced {
+		ms.env.reportObstacle(s)
+		return
+	}
+	ms.log.Info("catching up with the leader", "entries-behind", s.Left, "estimate", s.TimeLeft())
 }
 
 // leaderCommit asks the leader for its commit index. A follower's own one ends with its log.
@@ -81,6 +107,16 @@ func (ms *members) awaitCaughtUp(ctx context.Context) bool {
 	case <-ms.caughtUp:
 		return true
 	case <-ctx.Done():
+		return false
+	}
+}
+
+// hasCaughtUp reports whether this member has caught up since its start.
+func (ms *members) hasCaughtUp() bool {
+	select {
+	case <-ms.caughtUp:
+		return true
+	default:
 		return false
 	}
 }

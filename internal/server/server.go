@@ -342,6 +342,8 @@ func (s *Server) serve(ctx, below context.Context) error {
 	<-open.Done()
 	if err := context.Cause(below); errors.Is(err, ErrSnapshotFetched) {
 		s.log.Info("restarting on the fetched snapshot")
+	} else if _, ok := errors.AsType[*discardState](err); ok {
+		s.log.Warn("restarting", "why", err.Error())
 	} else if err != nil {
 		s.log.Error("stopping: a part of the server failed", "error", err.Error())
 	} else {

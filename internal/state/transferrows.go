@@ -1,6 +1,7 @@
 package state
 
 import (
+	"errors"
 	"fmt"
 
 	"github.com/keelson-db/keelson/internal/storage"
@@ -13,6 +14,8 @@ type Rows struct {
 	it      *storage.Iter
 	after   []byte
 	started bool
+	live    bool  // the rows of the archive are skipped
+	err     error // of a lookup while skipping
 }
 
 // Rows returns an iterator over the rows with keys above after, or over all rows if after is empty. It skips
@@ -24,6 +27,16 @@ func (v *View) Rows(after []byte) (*Rows, error) {
 		return nil, fmt.Errorf("read rows of the state: %w", err)
 	}
 	return &Rows{reader: v.reader, it: it, after: append(append([]byte(nil), after...), 0)}, nil
+}
+
+// LiveRows is Rows without the archive. A state that is built from them has no history before its last compaction.
+func (v *View) LiveRows(after []byte) (*Rows, error) {
+	rows, err := v.Rows(after)
+	if err != nil {
+		return nil, err
+	}
+	rows.live = true
+	return rows, nil
 }
 
 // Next moves to the next row and reports whether there is one. It also returns false on an error, which Close
@@ -40,10 +53,33 @@ func (r *Rows) Next() bool {
 		ok = r.it.SeekGE(r.after)
 	}
 	r.started = true
-	for ok && isMemberLocal(r.it.Key()) {
-		ok = r.it.Next()
+	for skipped := true; ok && skipped; {
+		skipped, ok = r.skip()
 	}
 	return ok
+}
+
+// skip moves on if the current row is not wanted. ok reports whether the iterator is at a row afterwards.
+func (r *Rows) skip() (skipped, ok bool) {
+	key := r.it.Key()
+	if isMemberLocal(key) {
+		return true, r.it.Next()
+	}
+	if !r.live {
+		return false, true
+	}
+	if end, archived := storage.ArchiveEnd(key); archived {
+		return true, r.it.SeekGE(append(end, 0))
+	}
+	archived, err := r.Archived()
+	if err != nil {
+		r.err = err
+		return false, false
+	}
+	if archived {
+		return true, r.it.SeekLiveLarge()
+	}
+	return false, true
 }
 
 // Key returns the key of the current row, valid until the next call of Next.
@@ -58,7 +94,7 @@ func (r *Rows) Archived() (bool, error) { return storage.ArchivedLarge(r.reader,
 
 // Close closes the iterator and returns the error that stopped it, if any.
 func (r *Rows) Close() error {
-	if err := r.it.Close(); err != nil {
+	if err := errors.Join(r.err, r.it.Close()); err != nil {
 		return fmt.Errorf("read rows of the state: %w", err)
 	}
 	return nil

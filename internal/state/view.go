@@ -36,6 +36,7 @@ type View struct {
 	// Only Machine.View sets the sizes.
 	Bytes     int64 // estimated size of the rows; never much too low
 	DiskBytes int64 // estimated disk space of a copy; rather too high than too low
+	LiveBytes int64 // the part of Bytes that is not the archive
 }
 
 // View opens a read view of the current state. It does not block writes. It must be closed: while it is open, removed
@@ -52,6 +53,7 @@ func (m *Machine) View() (*View, error) {
 		return nil, errors.Join(fmt.Errorf("open a view of the state: %w", err), snapshot.Close())
 	}
 	v.snapshot, v.Bytes, v.DiskBytes = snapshot, bytes, min(bytes, sizes.LiveBytes+sizes.MemTableBytes)
+	v.LiveBytes = kv.Bytes
 	return v, nil
 }
 

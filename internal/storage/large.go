@@ -90,6 +90,17 @@ func ArchivedLarge(r Reader, key []byte) (bool, error) {
 	return !stored, err
 }
 
+// SeekLiveLarge moves an iterator over all tables from an archived large record to the next one that may be live. The
+// revision index says where that is, so that gigabytes of history need not be read. Large records are the last table.
+func (i *Iter) SeekLiveLarge() bool {
+	rev, sub, _ := ParseLargeKey(i.Key())
+	if !i.SeekGE(AppendRevisionKey(nil, rev, sub)) {
+		return false
+	}
+	rev, sub, ok := ParseRevisionKey(i.Key())
+	return ok && i.SeekGE(AppendLargeKey(nil, rev, sub))
+}
+
 // SetLargeRecord writes one version of a user's key as a large record and a reference to it. head is the record without its value.
 func (b *Batch) SetLargeRecord(user string, rev int64, sub int32, head, record []byte) {
 	op := b.b.SetDeferred(recordKeyLen(user), referenceLen+len(head))

@@ -54,6 +54,9 @@ func printStatus(p *cmdline.Printer, list []endpointStatus) error {
 		}
 		if behind := catchup.Of((*pb.StatusResponse)(s)); behind != nil {
 			fmt.Fprintf(&b, "  catch-up   %s\n", describeCatchUp(*behind))
+			if cause, remedy := behind.Obstacle(); cause != "" {
+				fmt.Fprintf(&b, "  problem    it cannot catch up: %s; %s\n", cause, remedy)
+			}
 		}
 		for _, one := range keelsonpb.BackupsOf((*pb.StatusResponse)(s)) {
 			fmt.Fprintf(&b, "  backup     %s\n", backupcmd.DescribeBackup(one))
@@ -79,6 +82,8 @@ func describeCatchUp(s catchup.Status) string {
 	switch {
 	case s.Phase == catchup.Replaying:
 		return fmt.Sprintf("replaying the log, %d entries behind, %s", s.Left, s.TimeLeft())
+	case s.MissingBytes > 0:
+		return "waiting for disk space to fetch the state"
 	case s.Left == 0: // it has not begun, or checks what it has received
 		return "fetching the state"
 	}

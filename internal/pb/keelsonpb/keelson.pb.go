@@ -1156,7 +1156,11 @@ type CatchUpStatus struct {
 	// What remains of the phase: bytes of the snapshot, or entries of the log.
 	Left uint64 `protobuf:"varint,2,opt,name=left,proto3" json:"left,omitempty"`
 	// How long the phase will take at the recent rate; 0 if the remainder is not shrinking.
-	SecondsLeft   int64 `protobuf:"varint,3,opt,name=seconds_left,json=secondsLeft,proto3" json:"seconds_left,omitempty"`
+	SecondsLeft int64 `protobuf:"varint,3,opt,name=seconds_left,json=secondsLeft,proto3" json:"seconds_left,omitempty"`
+	// How much more disk space the member needs before it can fetch the snapshot, in bytes; 0 if it has enough.
+	MissingBytes int64 `protobuf:"varint,4,opt,name=missing_bytes,json=missingBytes,proto3" json:"missing_bytes,omitempty"`
+	// The cluster writes faster than the member follows, so it does not catch up as long as that goes on.
+	Outpaced      bool `protobuf:"varint,5,opt,name=outpaced,proto3" json:"outpaced,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1210,6 +1214,20 @@ func (x *CatchUpStatus) GetSecondsLeft() int64 {
 		return x.SecondsLeft
 	}
 	return 0
+}
+
+func (x *CatchUpStatus) GetMissingBytes() int64 {
+	if x != nil {
+		return x.MissingBytes
+	}
+	return 0
+}
+
+func (x *CatchUpStatus) GetOutpaced() bool {
+	if x != nil {
+		return x.Outpaced
+	}
+	return false
 }
 
 // MemberExtension has the fields that Keelson adds to etcd's Member. Field 1000 is the version of Keelson.
@@ -1564,11 +1582,13 @@ const file_internal_pb_keelsonpb_keelson_proto_rawDesc = "" +
 	"\abackups\x18\xe9\a \x03(\v2\x18.keelson.v1.BackupStatusR\abackups\x12=\n" +
 	"\fread_replica\x18\xea\a \x01(\v2\x19.keelson.v1.ReplicaStatusR\vreadReplica\x12;\n" +
 	"\vcatching_up\x18\xcc\b \x01(\v2\x19.keelson.v1.CatchUpStatusR\n" +
-	"catchingUp\"\\\n" +
+	"catchingUp\"\x9d\x01\n" +
 	"\rCatchUpStatus\x12\x14\n" +
 	"\x05phase\x18\x01 \x01(\tR\x05phase\x12\x12\n" +
 	"\x04left\x18\x02 \x01(\x04R\x04left\x12!\n" +
-	"\fseconds_left\x18\x03 \x01(\x03R\vsecondsLeft\"5\n" +
+	"\fseconds_left\x18\x03 \x01(\x03R\vsecondsLeft\x12#\n" +
+	"\rmissing_bytes\x18\x04 \x01(\x03R\fmissingBytes\x12\x1a\n" +
+	"\boutpaced\x18\x05 \x01(\bR\boutpaced\"5\n" +
 	"\x0fMemberExtension\x12\"\n" +
 	"\fread_replica\x18\xe9\a \x01(\bR\vreadReplica\"`\n" +
 	"\rReplicaStatus\x12\x15\n" +

@@ -68,7 +68,7 @@ func TestEstimateFollowsRecentRate(t *testing.T) {
 	for s := range 21 {
 		got = e.Observe(at(30+s), 1000-10*uint64(s))
 	}
-	if want := (Status{Replaying, 800, 80}); got != want || got.TimeLeft() != "about 1m20s left" {
+	if want := (Status{Phase: Replaying, Left: 800, SecondsLeft: 80}); got != want || got.TimeLeft() != "about 1m20s left" {
 		t.Errorf("got %+v (%s), want %+v", got, got.TimeLeft(), want)
 	}
 }

@@ -24,6 +24,10 @@ type Status struct {
 	Left uint64 `json:"left"`
 	// SecondsLeft is how long the phase will take at the recent rate. It is 0 if Left is not shrinking.
 	SecondsLeft int64 `json:"seconds_left,omitempty"`
+	// MissingBytes is how much more disk space the member needs before it can fetch the snapshot.
+	MissingBytes int64 `json:"missing_bytes,omitempty"`
+	// Outpaced says that the cluster writes faster than the member follows.
+	Outpaced bool `json:"outpaced,omitempty"`
 }
 
 // TimeLeft returns SecondsLeft in words.

@@ -10,7 +10,10 @@ import (
 // operators take a member with errors for broken.
 func Attach(response *pb.StatusResponse, s *Status) {
 	if s != nil {
-		keelsonpb.AttachCatchUp(response, &keelsonpb.CatchUpStatus{Phase: string(s.Phase), Left: s.Left, SecondsLeft: s.SecondsLeft})
+		keelsonpb.AttachCatchUp(response, &keelsonpb.CatchUpStatus{
+			Phase: string(s.Phase), Left: s.Left, SecondsLeft: s.SecondsLeft,
+			MissingBytes: s.MissingBytes, Outpaced: s.Outpaced,
+		})
 	}
 }
 
@@ -20,5 +23,8 @@ func Of(response *pb.StatusResponse) *Status {
 	if s == nil {
 		return nil
 	}
-	return &Status{Phase: Phase(s.GetPhase()), Left: s.GetLeft(), SecondsLeft: s.GetSecondsLeft()}
+	return &Status{
+		Phase: Phase(s.GetPhase()), Left: s.GetLeft(), SecondsLeft: s.GetSecondsLeft(),
+		MissingBytes: s.GetMissingBytes(), Outpaced: s.GetOutpaced(),
+	}
 }

@@ -25,10 +25,22 @@ type rowIterator interface {
 type content struct {
 	view  *state.View         // closed if there are files
 	files *storage.Checkpoint // nil if rows are sent
+	live  bool                // the rows of the history are left out
 }
 
-// openContent opens the current state, as files if they are wanted and can be sent.
-func (s *Server) openContent(files bool) (*content, error) {
+// formFor returns the form that a request for a new snapshot asks for, as far as this server has it.
+func (s *Server) formFor(q query) form {
+	switch {
+	case q.live:
+		return asLiveRows
+	case q.files == storage.FileFormat && s.o.Engine != nil:
+		return asFiles
+	}
+	return asRows
+}
+
+// openContent opens the current state in a form. It falls back to rows if the files cannot be sent.
+func (s *Server) openContent(f form) (*content, error) {
 	_, diverged, err := s.machine.Diverged()
 	if err != nil {
 		return nil, err
@@ -40,8 +52,13 @@ func (s *Server) openContent(files bool) (*content, error) {
 	if err != nil {
 		return nil, err
 	}
-	rows := &content{view: view}
-	if !files || s.o.Engine.Stats().LiveBytes > 2*view.Bytes+maxGarbageBytes {
+	rows := &content{view: view, live: f == asLiveRows}
+	if rows.live && view.Bytes > 0 {
+		// The estimate assumes that the history compresses as well as the rest.
+		view.DiskBytes = int64(float64(view.DiskBytes) * float64(view.LiveBytes) / float64(view.Bytes))
+		view.Bytes = view.LiveBytes
+	}
+	if f != asFiles || s.o.Engine.Stats().LiveBytes > 2*view.Bytes+maxGarbageBytes {
 		return rows, nil
 	}
 	c, err := openFiles(s.o.Engine)
@@ -65,7 +82,7 @@ func openFiles(e *storage.Engine) (*content, error) {
 		return nil, errors.Join(err, files.Close())
 	}
 	view.Bytes, view.DiskBytes = files.Bytes, files.Bytes
-	return &content{view, files}, nil
+	return &content{view: view, files: files}, nil
 }
 
 func smallEngine(o storage.Options) storage.Options {
@@ -78,7 +95,11 @@ func (c *content) rows(after []byte, pieceBytes int) (rowIterator, error) {
 	if c.files != nil {
 		return c.files.Pieces(after, pieceBytes), nil
 	}
-	rows, err := c.view.Rows(after)
+	open := c.view.Rows
+	if c.live {
+		open = c.view.LiveRows
+	}
+	rows, err := open(after)
 	if err != nil {
 		return nil, err
 	}

@@ -10,6 +10,7 @@
 //
 //	GET /snapshot?min=I              a new snapshot, in which at least log entry I is applied
 //	GET /snapshot?min=I&files=F      the same, preferably as files of storage.FileFormat F
+//	GET /snapshot?min=I&history=0    the same as rows, without the archive; earlier releases send that too
 //	GET /snapshot?id=V&frame=N       snapshot V after its first N frames
 //	DELETE /snapshot?id=V&frame=N    snapshot V is not needed any more; N frames were received
 //
@@ -27,6 +28,11 @@
 // receiver checks every block of them, and then replaces the rows that belong to one member (state.Adopt). A source announces a
 // checkpoint with the status 102. It sends rows instead if it does not know the parameter or has another format, if its
 // disk is short of space, or if most of its files' content is deleted.
+//
+// # Disk space
+//
+// A member takes files, or else rows with their history, if that does not make its disk short. Otherwise it takes the
+// rows without the history, for which it uses all but a few megabytes of the free space (space.go).
 //
 // # Goroutines
 //

@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"net/http"
 	"sync/atomic"
+	"syscall"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -67,7 +68,7 @@ type Progress struct {
 
 // Fetch fetches a snapshot from one of the sources, which are base URLs of peer ports, and stores it where
 // the next start adopts it. It tries the sources in turn. It fails if no source has delivered a complete
-// snapshot after several rounds, if there is not enough disk space, or if all sources belong to another
+// snapshot after several rounds, with a *NoRoomError if the disk is too small, or if all sources belong to another
 // cluster. The client must not have a timeout. Fetch does not change the state in Dir, which may be in use.
 // Only one Fetch per Dir may run at a time.
 func Fetch(ctx context.Context, client *http.Client, sources []string, o FetchOptions) (state.Position, error) {
@@ -93,11 +94,7 @@ func Fetch(ctx context.Context, client *http.Client, sources []string, o FetchOp
 		}
 		foreign := 0
 		for _, source := range sources {
-			p, err := fetchFrom(ctx, client, source, o)
-			if o.Files && errors.Is(err, storage.ErrDiskSpace) {
-				o.Files = false // the rows need less, because they include no deleted data
-				p, err = fetchFrom(ctx, client, source, o)
-			}
+			p, err := fetchWhatFits(ctx, client, source, o)
 			if err == nil {
 				return p, nil
 			}
@@ -117,10 +114,37 @@ func Fetch(ctx context.Context, client *http.Client, sources []string, o FetchOp
 	return state.Position{}, fmt.Errorf("fetch a snapshot of the state %w", failed)
 }
 
+// fetchWhatFits fetches a snapshot from one source, in the first form for which the disk has room.
+func fetchWhatFits(ctx context.Context, client *http.Client, source string, o FetchOptions) (state.Position, error) {
+	forms := []form{asFiles, asRows}
+	if !o.Files {
+		forms = forms[1:]
+	}
+	for _, f := range forms {
+		if f.checkSpace(o, 0) != nil {
+			break // the disk is short already, so the source is spared the work of an offer
+		}
+		p, err := fetchFrom(ctx, client, source, f, o)
+		if !errors.Is(err, storage.ErrDiskSpace) {
+			return p, err
+		}
+	}
+	o.Logger.Warn("disk space is short: asking for the state without its history", "from", source)
+	return fetchFrom(ctx, client, source, asLiveRows, o)
+}
+
 // fetchFrom fetches a snapshot from one source, over as many connections as necessary.
-func fetchFrom(ctx context.Context, client *http.Client, source string, o FetchOptions) (_ state.Position, err error) {
-	t := &transfer{client: client, source: source, o: o, decoder: frameDecoder{limit: o.RowBytes + defaultFrameBytes + 2*maxUvarint}}
-	defer func() { err = errors.Join(err, t.close(ctx)) }()
+func fetchFrom(
+	ctx context.Context, client *http.Client, source string, f form, o FetchOptions,
+) (_ state.Position, err error) {
+	t := &transfer{client: client, source: source, o: o, form: f}
+	t.decoder.limit = o.RowBytes + defaultFrameBytes + 2*maxUvarint
+	defer func() {
+		if errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) {
+			err = errors.Join(t.ranOutOfSpace(), err)
+		}
+		err = errors.Join(err, t.close(ctx))
+	}()
 	o.Progress.Done.Store(0)
 	o.Progress.Total.Store(0)
 	o.Progress.Status.Store(nil)

@@ -254,19 +254,6 @@ func TestFetchRefusesOtherClusters(t *testing.T) {
 	d.mustBeEmptyDir(t)
 }
 
-func TestFetchRequiresDiskSpace(t *testing.T) {
-	s := newSource(t, 100)
-	d := newTarget()
-	d.fs.TestingSetDiskUsage(vfs.DiskUsage{AvailBytes: 1<<30 + 100, TotalBytes: 4 << 30})
-	if _, err := d.fetch(t, listen(t, s.Server)); !errors.Is(err, storage.ErrDiskSpace) {
-		t.Errorf("a snapshot without room: %v", err)
-	}
-	if got := s.starts.take(); got != "2:false" {
-		t.Errorf("the source has counted the failed transfer as %q", got)
-	}
-	d.mustBeEmptyDir(t)
-}
-
 func TestFailedFetchLeavesNoFiles(t *testing.T) {
 	s := newSource(t, 300)
 	d := newTarget()

@@ -64,6 +64,7 @@ func openMachine(t testing.TB, fs vfs.FS, dir string) *machine {
 func (m *machine) apply(t testing.TB, ops ...command.Op) {
 	t.Helper()
 	m.Begin()
+	m.SetTime(1000) // changes without a time get no history
 	for _, op := range ops {
 		if r, err := m.Apply(op); err != nil || r.Err != nil {
 			t.Fatal(err, r.Err)

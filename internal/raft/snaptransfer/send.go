@@ -11,7 +11,6 @@ import (
 
 	"github.com/keelson-db/keelson/internal/state"
 	"github.com/keelson-db/keelson/internal/state/membership"
-	"github.com/keelson-db/keelson/internal/storage"
 )
 
 // ServeHTTP handles the requests to Path.
@@ -44,10 +43,11 @@ type query struct {
 	frames   uint64 // number of received frames, without the last one
 	minIndex uint64
 	files    uint64 // the storage.FileFormat that the sender accepts; 0 for none
+	live     bool   // the sender has no room for the history
 }
 
 func parseQuery(values url.Values, from string) (q query, err error) {
-	q.id = values.Get("id")
+	q.id, q.live = values.Get("id"), values.Get("history") == "0"
 	for name, n := range map[string]*uint64{"frame": &q.frames, "min": &q.minIndex, "files": &q.files} {
 		text := values.Get(name)
 		if text == "" {
@@ -100,11 +100,11 @@ func (s *Server) serve(w http.ResponseWriter, r *http.Request) (err error) {
 	}
 	var v *snapshot
 	if q.id == "" {
-		files := q.files == storage.FileFormat && s.o.Engine != nil
-		if files {
+		f := s.formFor(q)
+		if f == asFiles {
 			w.WriteHeader(http.StatusProcessing) // a checkpoint may take longer than responseTimeout
 		}
-		v, err = s.createSnapshot(q.from, q.minIndex, files, stop)
+		v, err = s.createSnapshot(q.from, q.minIndex, f, stop)
 	} else {
 		v, err = s.acquire(ctx, q.id, stop)
 	}

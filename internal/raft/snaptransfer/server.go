@@ -186,7 +186,7 @@ func newHTTPError(status int, format string, args ...any) *httpError {
 
 // createSnapshot creates a snapshot of the current state for a member and takes its token for the caller. The function
 // stop interrupts the caller's transfer.
-func (s *Server) createSnapshot(to, least uint64, files bool, stop func()) (*snapshot, error) {
+func (s *Server) createSnapshot(to, least uint64, f form, stop func()) (*snapshot, error) {
 	if at := s.machine.Applied().Index; at < least {
 		return nil, newHTTPError(http.StatusServiceUnavailable, "this member has applied log entry %d, but %d is required", at, least)
 	}
@@ -201,7 +201,7 @@ func (s *Server) createSnapshot(to, least uint64, files bool, stop func()) (*sna
 	if err := s.register(v, stop); err != nil {
 		return nil, err
 	}
-	c, err := s.openContent(files)
+	c, err := s.openContent(f)
 	if err != nil {
 		s.unregister(v)
 		return nil, err

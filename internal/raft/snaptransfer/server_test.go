@@ -186,7 +186,7 @@ func (s *Server) waitIdle(t *testing.T) {
 func TestIdleSnapshotIsReplaced(t *testing.T) {
 	s := newSource(t, 10)
 	for range maxSnapshots {
-		v, err := s.createSnapshot(0, 0, false, func() {})
+		v, err := s.createSnapshot(0, 0, asRows, func() {})
 		if err == nil {
 			err = s.release(v)
 		}
@@ -194,7 +194,7 @@ func TestIdleSnapshotIsReplaced(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if _, err := s.createSnapshot(0, 0, false, func() {}); err == nil {
+	if _, err := s.createSnapshot(0, 0, asRows, func() {}); err == nil {
 		t.Fatal("one snapshot too many")
 	}
 	s.mu.Lock()
@@ -203,7 +203,7 @@ func TestIdleSnapshotIsReplaced(t *testing.T) {
 		break
 	}
 	s.mu.Unlock()
-	v, err := s.createSnapshot(0, 0, false, func() {})
+	v, err := s.createSnapshot(0, 0, asRows, func() {})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -264,7 +264,7 @@ func TestNewConnectionInterruptsOldOne(t *testing.T) {
 // TestSeekFindsOnlyRecentPositions resumes at positions that are kept and at older ones.
 func TestSeekFindsOnlyRecentPositions(t *testing.T) {
 	s := newSource(t, 3000)
-	v, err := s.createSnapshot(0, 0, false, func() {})
+	v, err := s.createSnapshot(0, 0, asRows, func() {})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -349,7 +349,7 @@ func TestRunClosesIdleSnapshots(t *testing.T) {
 		done := make(chan error, 1)
 		go func() { done <- s.Run(ctx) }()
 		for range 2 {
-			v, err := s.createSnapshot(0, 0, false, func() {})
+			v, err := s.createSnapshot(0, 0, asRows, func() {})
 			if err == nil {
 				err = s.release(v)
 			}

@@ -29,9 +29,6 @@ const (
 	// snapshot (bytes). They are small, because complete tables are written and almost nothing is read.
 	engineCacheBytes    = 1 << 20
 	engineMemTableBytes = 1 << 20
-	// diskCheckBytes is how much is received between two checks of the free disk space (bytes). The size that the
-	// source has announced may be wrong.
-	diskCheckBytes = 64 << 20
 	// releaseTimeout is the time limit for telling the source that its snapshot is no longer needed.
 	releaseTimeout = 2 * time.Second
 )
@@ -47,6 +44,7 @@ type transfer struct {
 	client  *http.Client
 	source  string
 	o       FetchOptions
+	form    form
 	decoder frameDecoder
 
 	info          snapshotInfo // empty until the first response
@@ -123,8 +121,11 @@ func (t *transfer) request(ctx context.Context, method string) (*http.Response, 
 	q := url.Values{}
 	if t.info.id == "" {
 		q.Set("min", strconv.FormatUint(t.o.MinIndex, 10))
-		if t.o.Files {
+		switch t.form {
+		case asFiles:
 			q.Set("files", strconv.FormatUint(storage.FileFormat, 10))
+		case asLiveRows:
+			q.Set("history", "0")
 		}
 	} else {
 		q.Set("id", t.info.id)
@@ -159,7 +160,7 @@ func (t *transfer) checkResponse(resp *http.Response) error {
 		return nil
 	}
 	t.info = offer
-	if offer.files && !t.o.Files {
+	if offer.files && t.form != asFiles {
 		return fmt.Errorf("%w: it has version %d, which was not requested", errInvalidSnapshot, filesVersion)
 	}
 	if offer.applied.Index < t.o.MinIndex {
@@ -225,8 +226,8 @@ func (t *transfer) prepare(disk int64) error {
 	if err := storage.DiscardSnapshot(t.o.FS, t.o.Dir); err != nil {
 		return err
 	}
-	if err := storage.CheckDiskSpace(t.o.FS, t.o.FS.PathDir(t.o.Dir), disk, storage.DiskReserve); err != nil {
-		return fmt.Errorf("check the disk space for a snapshot of the state: %w", err)
+	if err := t.form.checkSpace(t.o, disk); err != nil {
+		return err
 	}
 	var err error
 	if t.info.files {
@@ -245,18 +246,6 @@ func (t *transfer) prepare(disk int64) error {
 func (t *transfer) openEngine() (err error) {
 	t.engine, err = storage.Open(smallEngine(storage.Options{FS: t.o.FS, Dir: storage.SnapshotBuildDir(t.o.Dir), Logger: t.o.Logger}))
 	return err
-}
-
-// checkDiskSpace checks the free disk space after every diskCheckBytes bytes.
-func (t *transfer) checkDiskSpace() error {
-	if t.received.bytes < t.diskCheckedAt+diskCheckBytes {
-		return nil
-	}
-	t.diskCheckedAt = t.received.bytes
-	if err := storage.CheckDiskSpace(t.o.FS, t.o.FS.PathDir(t.o.Dir), 0, storage.DiskReserve); err != nil {
-		return fmt.Errorf("check the disk space for a snapshot of the state: %w", err)
-	}
-	return nil
 }
 
 // compareTotals compares the received totals with those of the source.

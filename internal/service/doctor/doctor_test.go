@@ -78,7 +78,8 @@ type ruleCase struct {
 
 // TestRules checks that the findings name the changed fact, and nothing else.
 func TestRules(t *testing.T) {
-	for _, c := range slices.Concat(sickCases(t), memberCases(t), resourceCases(t), backupCases(), replicaCases(t), surroundingCases(t)) {
+	for _, c := range slices.Concat(sickCases(t), memberCases(t), resourceCases(t), backupCases(), replicaCases(t),
+		catchUpCases(t), surroundingCases(t)) {
 		f := healthy(t, 3)
 		c.change(f)
 		r := Diagnose(f)

@@ -98,6 +98,7 @@ func Diagnose(f *Facts) *Report {
 		{"leader and elections", checkLeader},
 		{"voters and learners", checkVoters},
 		{"read replicas", checkReplicas},
+		{"members that catch up", checkCatchUp},
 		{"alarms", checkAlarms},
 		{"disks", checkDisks},
 		{"space", checkQuota},

@@ -89,7 +89,7 @@ func checkDiskSpace(m *Member) []Finding {
 		finding.Meaning = "The member refuses writes that need space, and continues by itself when there is space again. The other members " +
 			"accept writes as long as those that have space are a quorum."
 	case m.Last.value("keelson_storage_disk_pressure", "") > 0:
-		finding.Meaning = "The member shortens its history, and has no room to save a snapshot, fetch one or verify a backup. It refuses writes " +
+		finding.Meaning = "The member shortens its history, and has no room to verify a backup. It refuses writes " +
 			"if the disk fills further."
 	case left == 0: // unknown
 		return nil

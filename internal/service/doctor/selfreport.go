@@ -23,6 +23,8 @@ type SelfReport struct {
 	Backups []*keelsonpb.BackupStatus `json:"backups,omitempty"`
 	// Replica is set for a read replica. JSON drops the fields that Keelson adds to Status.
 	Replica *keelsonpb.ReplicaStatus `json:"read_replica,omitempty"`
+	// CatchUp is set while the member catches up.
+	CatchUp *keelsonpb.CatchUpStatus `json:"catching_up,omitempty"`
 	// Metrics are in the text format of Prometheus; empty if the member's release does not send them.
 	Metrics      string                 `json:"metrics,omitempty"`
 	Top          *keelsonpb.TopResponse `json:"top,omitempty"`
@@ -47,7 +49,7 @@ func (r *SelfReport) SetMetrics(families []*dto.MetricFamily) error {
 // Encode returns the report as compressed JSON. It leaves out the load, whose keys can have any length, if the result would
 // have more than maxBytes.
 func (r SelfReport) Encode(maxBytes int) ([]byte, error) {
-	r.Replica = keelsonpb.ReplicaOf(r.Status)
+	r.Replica, r.CatchUp = keelsonpb.ReplicaOf(r.Status), keelsonpb.CatchUpOf(r.Status)
 	var body bytes.Buffer
 	compressed := gzip.NewWriter(&body)
 	if err := errors.Join(json.NewEncoder(compressed).Encode(r), compressed.Close()); err != nil {
@@ -73,5 +75,8 @@ func DecodeSelfReport(body []byte) (r SelfReport, err error) {
 		return r, fmt.Errorf("read the report of a member: %w", err)
 	}
 	keelsonpb.AttachReplica(r.Status, r.Replica)
+	if r.CatchUp != nil {
+		keelsonpb.AttachCatchUp(r.Status, r.CatchUp)
+	}
 	return r, nil
 }

@@ -206,7 +206,7 @@ func TestReplicaNeedsUpgradedCluster(t *testing.T) {
 	wantReplicas(t, c.Client(t, replica), replica.Name)
 }
 
-// TestSlowReplicaDelaysNoWrite restarts a replica behind a link that carries less than the clients write, as TestSlowMemberCatchesUp
+// TestSlowReplicaDelaysNoWrite restarts a replica behind a link that carries less than the clients write, as outpace
 // does with a voter. The leader must neither slow down nor keep the log without limit.
 func TestSlowReplicaDelaysNoWrite(t *testing.T) {
 	onlyLong(t)

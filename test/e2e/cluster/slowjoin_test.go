@@ -49,16 +49,17 @@ func randomText(bytes int) string {
 	return base64.StdEncoding.EncodeToString(b)
 }
 
-// TestSlowMemberCatchesUp restarts a member behind a link that carries less than the clients write.
-func TestSlowMemberCatchesUp(t *testing.T) {
-	onlyLong(t)
-	c := harness.StartCluster(t, harness.ClusterConfig{Proxied: true})
-	leader, slow := c.Leader(t), c.Followers(t)[0]
+// outpace restarts a follower behind a link that carries less than two clients write. They write until finish is
+// called, which also heals the link and checks the data.
+func outpace(t *testing.T, args ...string) (leader, slow *harness.Member, finish func()) {
+	t.Helper()
+	c := harness.StartCluster(t, harness.ClusterConfig{Proxied: true, Args: args})
+	leader, slow = c.Leader(t), c.Followers(t)[0]
 	slow.Stop(t)
 	client := c.Client(t, leader)
 	overwrite(t, client, 4<<20)
 	ctx, stop := context.WithCancel(t.Context())
-	defer stop()
+	t.Cleanup(stop)
 	var writers errgroup.Group
 	for i := range 2 {
 		writers.Go(func() error {
@@ -72,28 +73,56 @@ func TestSlowMemberCatchesUp(t *testing.T) {
 	}
 	throttle(c, slow, 1<<20)
 	c.Launch(t, slow)
-	reports := func(want bool) func() error {
-		return func() error {
-			members, err := leader.Get("/keelson/members")
-			if err == nil && strings.Contains(members, `"replaying"`) != want {
-				err = fmt.Errorf("the members are %s", members)
-			}
-			return err
+	return leader, slow, func() {
+		stop()
+		if err := writers.Wait(); err != nil {
+			t.Errorf("a write has failed: %v", err)
 		}
+		c.Proxy.Heal()
+		c.WaitApplied(t, joinTimeout)
+		c.CheckSameData(t, c.Members...)
 	}
-	harness.Eventually(t, harness.SettleTimeout, "the member says that it replays the log", reports(true))
+}
+
+// reports returns a check of whether the state of the members, as one of them serves it, contains a text.
+func reports(m *harness.Member, text string, want bool) func() error {
+	return func() error {
+		members, err := m.Get("/keelson/members")
+		if err == nil && strings.Contains(members, text) != want {
+			err = fmt.Errorf("the members are %s", members)
+		}
+		return err
+	}
+}
+
+func TestSlowMemberDelaysNobodyAndSaysSo(t *testing.T) {
+	onlyLong(t)
+	leader, slow, finish := outpace(t)
+	harness.Eventually(t, joinTimeout, "the member says that it is outpaced", reports(leader, `"outpaced"`, true))
+	const setting = "--catch-up-write-delay"
+	if status := mustRun(t, slow, "status"); !strings.Contains(status, setting) {
+		t.Errorf("its status is\n%s", status)
+	}
+	doctor := harness.Run(t, time.Minute, "", []string{"KEELSON_ENDPOINTS=" + leader.URL()}, harness.Programs(t).Server, "doctor")
+	if !strings.Contains(doctor.Out, setting) || !slow.Log.Contains(setting) {
+		t.Errorf("the doctor or the member's log does not name the setting:\n%s", doctor.Out)
+	}
+	if leader.Log.Contains("delaying writes") {
+		t.Error("the leader has delayed writes")
+	}
+	finish()
+}
+
+func TestSlowMemberCatchesUpWithWriteDelay(t *testing.T) {
+	onlyLong(t)
+	leader, slow, finish := outpace(t, "--catch-up-write-delay=200ms")
+	harness.Eventually(t, harness.SettleTimeout, "the member replays the log", reports(leader, `"replaying"`, true))
 	if status := mustRun(t, slow, "status"); !strings.Contains(status, "entries behind") {
 		t.Errorf("its status is\n%s", status)
 	}
-	harness.Eventually(t, joinTimeout, "the member has caught up", reports(false))
+	harness.Eventually(t, joinTimeout, "the member has caught up", reports(leader, `"replaying"`, false))
 	slow.WaitServing(t, harness.SettleTimeout)
-	stop()
-	if err := writers.Wait(); err != nil {
-		t.Errorf("a write has failed: %v", err)
-	}
-	c.Proxy.Heal()
-	c.WaitApplied(t, joinTimeout)
-	c.CheckSameData(t, c.Members...)
+	finish()
 }
 
 // TestPurgeWaitsForTransfer purges a version that is in the files of a transfer whose receiver has died.
