@@ -55,6 +55,6 @@
 //
 // Memory: the entries of one object (maxLogObjectBytes, or one entry if that is larger), and some MiB for compression. An
 // Archiver reads the log and a snapshot of the state and makes no request wait. While the store does not accept
-// anything, the raft log is kept up to a limit (maintenance.MaxRetainedLogBytes). Above it, the log is truncated; afterwards a new base is
+// anything, the raft log is kept up to a limit (package retention). Above it, the log is truncated; afterwards a new base is
 // necessary, and the time between cannot be restored.
 package backup

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"net/http"
 	"slices"
 	"time"
 
@@ -22,6 +23,8 @@ const (
 	// between two: the source may not have applied yet that the member was added.
 	maxJoinFetches = 20
 	joinPause      = 500 * time.Millisecond
+	// newMemberWait is how long a request for a snapshot waits until this member has applied that its sender was added.
+	newMemberWait = 2 * time.Second
 )
 
 // completedTransfer is a snapshot that was fetched. The run that fetched it ends, and the next run records it in its
@@ -36,6 +39,44 @@ func (c *completedTransfer) record(m metrics.SnapshotTransfer) {
 	if c != nil {
 		m.Success.WithLabelValues(c.from).Inc()
 		m.Duration.WithLabelValues(c.from).Observe(c.took.Seconds())
+	}
+}
+
+// awaitReceiver makes a request for a new snapshot wait until its sender is a member here. A snapshot from before it
+// was added would be useless to it.
+func (ms *members) awaitReceiver(next http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if to, ok := snaptransfer.NewSnapshotFor(r); ok {
+			ms.awaitMember(r.Context(), to)
+		}
+		next.ServeHTTP(w, r)
+	})
+}
+
+// awaitMember waits up to newMemberWait until a member is known, or known to be removed.
+func (ms *members) awaitMember(ctx context.Context, id membership.ID) {
+	members, timeout := ms.data.machine.Members(), time.After(newMemberWait)
+	for {
+		changed := members.Changed()
+		if _, known := members.Get(id); known || members.Removed(id) {
+			return
+		}
+		select {
+		case <-changed:
+		case <-timeout:
+			return
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// beginTransfer implements snaptransfer.Options.OnStart.
+func (ms *members) beginTransfer(to uint64) (ended func(arrived bool)) {
+	held, counted := ms.retention.BeginTransfer(to), ms.countTransfer(to)
+	return func(arrived bool) {
+		held(arrived)
+		counted(arrived)
 	}
 }
 

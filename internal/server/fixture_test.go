@@ -53,7 +53,7 @@ func newReplicaFixture(fs vfs.FS, seed uint64) (*replicaFixture, error) {
 	w.group.Go(w.replica.RunApply)
 	w.group.Go(func() error {
 		return maintenance.NewLogCompactor(maintenance.LogCompactorOptions{
-			Log: w.data.log, Engine: w.data.engine, Machine: w.data.machine, Followers: w.replica,
+			Log: w.data.log, Engine: w.data.engine, Machine: w.data.machine, KeepAfter: w.replica.CompactableIndex,
 		}).Run(ctx)
 	})
 	return w, nil

@@ -18,6 +18,7 @@ import (
 	"github.com/keelson-db/keelson/internal/raft/peer"
 	"github.com/keelson-db/keelson/internal/raft/peercodec"
 	"github.com/keelson-db/keelson/internal/raft/replica"
+	"github.com/keelson-db/keelson/internal/raft/retention"
 	"github.com/keelson-db/keelson/internal/raft/snaptransfer"
 	"github.com/keelson-db/keelson/internal/replication"
 	"github.com/keelson-db/keelson/internal/server/bootstrap"
@@ -31,6 +32,7 @@ type members struct {
 	*base
 	data         *data
 	replica      *replica.Replica
+	retention    *retention.Keeper
 	logCompactor *maintenance.LogCompactor
 	autopilot    *maintenance.Autopilot
 	remover      *maintenance.ReplicaRemover
@@ -43,12 +45,9 @@ type members struct {
 	membership   *rpc.Membership    // membership changes on behalf of this server
 	joinTokens   joinTokens
 
-	holds        catchup.Holds                  // of other members
-	replicaHolds catchup.Holds                  // the same for read replicas
-	pins         catchup.Pins                   // what this member keeps for read replicas
-	lag          *catchup.Lag                   // of this member, if it is a read replica
-	replaying    atomic.Pointer[catchup.Status] // nil unless this member is behind after its start
-	caughtUp     chan struct{}                  // closed when it has caught up
+	lag       *catchup.Lag                   // of this member, if it is a read replica
+	replaying atomic.Pointer[catchup.Status] // nil unless this member is behind
+	caughtUp  chan struct{}                  // closed when it has caught up
 }
 
 // openMembers opens the peer sockets and the data directory.
@@ -83,15 +82,6 @@ func openMembers(ctx context.Context, b *base) (_ *members, err error) {
 // connect builds what communicates with the other members.
 func (ms *members) connect(s *Server) {
 	c, machine := ms.config, ms.data.machine
-	var backups []maintenance.LogReader
-	for _, a := range s.jobs.archivers {
-		backups = append(backups, a)
-	}
-	ms.logCompactor = maintenance.NewLogCompactor(maintenance.LogCompactorOptions{
-		Log: ms.data.log, Engine: ms.data.engine, Machine: machine, Followers: ms.replica, Backups: backups, CatchUp: c.SnapshotCatchUpEntries,
-		Disk: ms.env.space, SyncLog: ms.replica.SyncLog, CatchingUp: ms.replica.CatchingUp, StartDelay: holdStartDelay, Logger: ms.log,
-		Replicas: ms.replicaNeeds,
-	})
 	ms.remover = ms.newReplicaRemover(s.leadership())
 	ms.autopilot = maintenance.NewAutopilot(maintenance.AutopilotOptions{
 		Promote: c.AutopilotPromote, RemoveDeadAfter: c.AutopilotRemoveDeadAfter,
@@ -112,16 +102,33 @@ func (ms *members) connect(s *Server) {
 	ms.mesh = peer.New(peerRaft{ms.replica}, o)
 	ms.leader = peer.NewLeaderClient(ms.mesh, ms.replica.Status)
 	ms.peers.enableReverseDial(ms.dialReverse)
+	ms.keepLog(s)
 	ms.transfers = snaptransfer.NewServer(machine, snaptransfer.Options{
-		Cluster: machine.Members().ClusterID(), BytesPerSecond: int64(c.SnapshotRate), OnStart: ms.countTransfer, Log: ms.log,
-		OnDelivered: ms.snapshotDelivered, Engine: ms.data.engine,
+		Cluster: machine.Members().ClusterID(), BytesPerSecond: int64(c.SnapshotRate), OnStart: ms.beginTransfer, Log: ms.log,
+		Engine: ms.data.engine,
 	})
 	mux := http.NewServeMux()
-	mux.Handle(snaptransfer.Path, ms.prepareTransfer(ms.transfers))
+	mux.Handle(snaptransfer.Path, ms.awaitReceiver(ms.transfers))
 	mux.Handle(bootstrap.JoinPath, bootstrap.JoinHandler(ms.handleJoin))
 	mux.Handle(bootstrap.JoinReplicaPath, bootstrap.JoinHandler(ms.handleJoin))
 	mux.Handle("/", ms.mesh.Handler())
 	ms.peers.build(browserPolicy(c).Guard(mux, ms.log), ms.env)
+}
+
+// keepLog builds what decides how much of the raft log is kept, and what truncates the rest.
+func (ms *members) keepLog(s *Server) {
+	var backups []retention.Reader
+	for _, a := range s.jobs.archivers {
+		backups = append(backups, a)
+	}
+	ms.retention = retention.New(retention.Options{
+		Raft: ms.replica, Peers: ms.mesh, Members: ms.data.machine.Members(), Backups: backups, Logger: ms.log,
+		SizeAfter: ms.data.log.SizeAfter, Disk: ms.env.space, RecentEntries: ms.config.SnapshotCatchUpEntries,
+	})
+	ms.logCompactor = maintenance.NewLogCompactor(maintenance.LogCompactorOptions{
+		Log: ms.data.log, Engine: ms.data.engine, Machine: ms.data.machine, KeepAfter: ms.retention.KeepAfter,
+		Disk: ms.env.space, SyncLog: ms.replica.SyncLog,
+	})
 }
 
 // clusterCalls implements rpc.Cluster.
@@ -147,7 +154,7 @@ func (ms *members) enter(ctx context.Context) error { return waitForLeader(ctx, 
 func (ms *members) goroutines(ctx context.Context) []func() error {
 	bind := func(run func(context.Context) error) func() error { return func() error { return run(ctx) } }
 	return append(ms.peers.goroutines(ctx), bind(ms.runMesh), bind(ms.catchUp), bind(ms.reportPromotion), bind(ms.publishPeerURLs),
-		bind(ms.transfers.Run), bind(ms.holdLog), bind(ms.followReplay), bind(ms.paceWrites), bind(ms.requestPromotion), bind(ms.dropSetAside),
+		bind(ms.transfers.Run), bind(ms.retention.Run), bind(ms.followReplay), bind(ms.paceWrites), bind(ms.requestPromotion), bind(ms.dropSetAside),
 		until(ctx, ms.replica.Run), ms.replica.RunAppend, ms.replica.RunApply, until(ctx, ms.data.log.Run),
 		until(ctx, ms.logCompactor.Run), until(ctx, ms.autopilot.Run), bind(ms.remover.Run), bind(ms.followLag))
 }

@@ -44,7 +44,7 @@ type MemberStatus struct {
 	StallSeconds float64 `json:"stall_seconds,omitempty"`
 	// DiskFull says that the member's disk is full.
 	DiskFull bool `json:"disk_full,omitempty"`
-	// CatchingUp is set while the member fetches a snapshot, or is behind the leader after its start.
+	// CatchingUp is set while the member fetches a snapshot, or is behind the leader.
 	CatchingUp *catchup.Status `json:"catching_up,omitempty"`
 	// ReadReplica is set if the member is a read replica and responds.
 	ReadReplica *keelsonpb.ReplicaStatus `json:"read_replica,omitempty"`

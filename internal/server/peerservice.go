@@ -32,15 +32,15 @@ func (a *peerService) HandleRequest(ctx context.Context, from uint64, kind peer.
 	switch kind {
 	case peer.RequestStatus:
 		return json.Marshal(a.s.ownStatus())
-	case peer.RequestPinLog:
-		return nil, a.s.cluster.pinLog(body)
+	case peer.RequestReportTransfer, peer.RequestPinLog:
+		return nil, a.s.cluster.retention.HandleReport(kind, body)
 	case peer.RequestOfferBackup:
 		a.s.acceptOffer(from, string(body))
 		return nil, nil
 	case peer.RequestSelfReport, peer.RequestLoad:
 		return a.s.answerConsole(kind, body)
 	}
-	return peer.LeaderRequestHandler{Lessor: a.lessor, Promoter: a.promoter, Transfers: a.replica}.HandleRequest(ctx, from, kind, body)
+	return peer.LeaderRequestHandler{Lessor: a.lessor, Promoter: a.promoter}.HandleRequest(ctx, from, kind, body)
 }
 
 // DowngradeEnabled implements peer.Local.

@@ -17,6 +17,12 @@ type Lag struct {
 	newest   mark
 }
 
+// mark is an index of the log at a time.
+type mark struct {
+	index uint64
+	at    time.Time
+}
+
 // NewLag returns the Lag of a replica whose last entry has the given time.
 func NewLag(lastEntry time.Time) *Lag { return &Lag{complete: lastEntry} }
 

@@ -1,7 +1,6 @@
 package catchup
 
 import (
-	"slices"
 	"testing"
 	"time"
 )
@@ -29,15 +28,4 @@ func TestLagIsTheAgeOfTheNewestAppliedCommitIndex(t *testing.T) {
 		t.Errorf("%d marks are kept", len(l.pending))
 	}
 	want(1000+2*maxLagMarks, 99+2*maxLagMarks, 1, 0)
-}
-
-func TestPinsExpire(t *testing.T) {
-	var p Pins
-	start := time.Unix(0, 0)
-	p.Add(start, 3)
-	p.Add(start, 4)
-	p.Add(start.Add(time.Second), 4)
-	if got := p.Indexes(start.Add(pinTime + time.Second)); !slices.Equal(got, []uint64{4}) {
-		t.Errorf("the pins are %v", got)
-	}
 }

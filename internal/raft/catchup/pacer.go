@@ -13,6 +13,8 @@ const (
 	MaxPacingTime = time.Hour
 	// PaceInterval is the time between two calls of Pacer.Delay.
 	PaceInterval = 2 * time.Second
+	// forgetAfter is how long a member has not been replaying when its delay and its limits are forgotten.
+	forgetAfter = time.Minute
 	// minWriteDelay is the first delay that is tried.
 	minWriteDelay = time.Millisecond
 )
@@ -58,7 +60,7 @@ func (p *Pacer) Delay(now time.Time, revision int64, replaying map[uint64]int64)
 		m.seen, m.leader, m.member = now, revision, reached
 	}
 	for id, m := range p.members {
-		if now.Sub(m.seen) >= MaxStallTime {
+		if now.Sub(m.seen) >= forgetAfter {
 			delete(p.members, id)
 		}
 	}

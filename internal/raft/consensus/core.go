@@ -122,7 +122,7 @@ func New(now time.Time, o Config) (*Core, error) {
 		hardState: hard, durableCommit: hard.GetCommit(), conf: conf, committed: o.Applied, applied: o.Applied,
 		elections:     elections{random: rand.New(rand.NewPCG(o.Seed, o.ID))},
 		leaderHeardAt: now, peers: make(map[uint64]*peerInfo),
-		lag: lag{transfers: make(map[snapshotKey]time.Time), notified: make(map[uint64]time.Time)},
+		lag: lag{notified: make(map[uint64]time.Time)},
 	}
 	c.node, err = raft.NewRawNode(&raft.Config{
 		ID:                        o.ID,

@@ -42,7 +42,7 @@
 // # Members that are behind
 //
 // Raft never carries a snapshot. A member that would get one is notified (Effects.NeededSnapshot) and fetches the state
-// itself, by a snapshot transfer. CompactableIndex returns how much of the log other members still need.
+// itself, by a snapshot transfer. Package retention decides how much of the log is kept for others.
 //
 // # Read replicas
 //

@@ -19,11 +19,6 @@ const (
 	// position, in ticks. If it does not, its log no longer reaches back that far and this member needs a
 	// snapshot transfer.
 	appendGraceTicks = 5
-	// snapshotLogRetention is how long the log is kept for a snapshot transfer after ReportSnapshotTransfer last
-	// reported it.
-	snapshotLogRetention = time.Minute
-	// followerLogRetention is how long the log is kept for a follower that does not respond.
-	followerLogRetention = 30 * time.Second
 )
 
 // NeededSnapshot means that no log in the cluster reaches back to this member's position: it needs a snapshot
@@ -35,15 +30,11 @@ type NeededSnapshot struct {
 
 // lag tracks members that have fallen behind: this one, and those that fetch the state.
 type lag struct {
-	transfers map[snapshotKey]time.Time // when they were last reported
-	notified  map[uint64]time.Time      // members that were told to fetch the state, and when
+	notified map[uint64]time.Time // members that were told to fetch the state, and when
 
 	offered       *NeededSnapshot // the snapshot that the leader has offered last
 	offerDeadline int             // the tick from which on the offer counts
 }
-
-// snapshotKey is a snapshot transfer in progress. Its receiver will need the log after index.
-type snapshotKey struct{ from, index uint64 }
 
 // receiveSnapshot handles a raft snapshot message. The leader may only have forgotten how far this member is, so this
 // member first reports its position: the leader holds everything that is committed here. A leader whose log
@@ -97,19 +88,14 @@ func (c *Core) checkLag() {
 type Progress struct {
 	Match         uint64 // the last entry that it is known to hold durably
 	Learner       bool
-	Replica       bool // the learner is a read replica
-	Active        bool // it has responded within the last election timeout
-	NeedsSnapshot bool // it needs a snapshot transfer
-	lastActive    time.Time
+	Replica       bool      // the learner is a read replica
+	Active        bool      // it has responded within the last election timeout
+	NeedsSnapshot bool      // it needs a snapshot transfer
+	LastActive    time.Time // when it last responded
 }
 
 // SilentFor returns how long the member has not responded, as of now. For a new leader the time starts with its term.
-func (p Progress) SilentFor(now time.Time) time.Duration { return now.Sub(p.lastActive) }
-
-// NeedsLog reports whether the member can be expected to continue with the entry after Match.
-func (p Progress) NeedsLog(now time.Time) bool {
-	return !p.NeedsSnapshot && p.SilentFor(now) < followerLogRetention
-}
+func (p Progress) SilentFor(now time.Time) time.Duration { return now.Sub(p.LastActive) }
 
 // updateProgress updates View.Progress.
 func (c *Core) updateProgress() {
@@ -126,50 +112,17 @@ func (c *Core) updateProgress() {
 		}
 		p := Progress{
 			Match: pr.Match, Learner: kind == raft.ProgressTypeLearner, Active: pr.RecentActive,
-			NeedsSnapshot: pr.State == tracker.StateSnapshot, lastActive: before[id].lastActive,
+			NeedsSnapshot: pr.State == tracker.StateSnapshot, LastActive: before[id].LastActive,
 		}
 		p.Replica = p.Learner && c.config.Members.IsReplica(membership.ID(id))
-		if p.Active || p.lastActive.IsZero() {
-			p.lastActive = c.now
+		if p.Active || p.LastActive.IsZero() {
+			p.LastActive = c.now
 		}
 		all[id] = p
 	})
 	c.view.Progress, c.viewChanged = all, true
 }
 
-// ReportSnapshotTransfer reports that members catch up from a member, by a snapshot or by its log, so that the log after
-// index is kept.
-func (c *Core) ReportSnapshotTransfer(now time.Time, from, index uint64) {
-	c.setTime(now)
-	c.lag.transfers[snapshotKey{from, index}] = now
-}
-
-// CompactableIndex returns the index after which followers and snapshot transfers may still need the log. Read replicas do not
-// count.
-func (c *Core) CompactableIndex(now time.Time) uint64 {
-	c.setTime(now)
-	keep := c.applied.Index
-	for _, p := range c.view.Progress {
-		if !p.Replica && p.NeedsLog(now) {
-			keep = min(keep, p.Match)
-		}
-	}
-	for t, at := range c.lag.transfers {
-		if now.Sub(at) > snapshotLogRetention {
-			delete(c.lag.transfers, t)
-			continue
-		}
-		keep = min(keep, t.index)
-	}
-	return keep
-}
-
-// CatchingUp reports whether the log is kept because of ReportSnapshotTransfer.
-func (c *Core) CatchingUp(now time.Time) bool {
-	for _, at := range c.lag.transfers {
-		if now.Sub(at) <= snapshotLogRetention {
-			return true
-		}
-	}
-	return false
-}
+// CompactableIndex returns the index up to which raft does not read the log any more, except for other members. It
+// lags the state machine's applied index until Applied is called.
+func (c *Core) CompactableIndex() uint64 { return c.applied.Index }

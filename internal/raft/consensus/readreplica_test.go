@@ -65,16 +65,6 @@ func TestVoterIsNeverCutOff(t *testing.T) {
 	}
 }
 
-func TestCoreKeepsNoLogForReplica(t *testing.T) {
-	c, replica := newReplicaCluster(t)
-	leader := c.members[c.leader()]
-	replica.cut = true
-	c.put(c.leader(), "k")
-	if c.run(election); leader.core.CompactableIndex(c.now) != leader.machine.Applied().Index {
-		t.Error("the replica holds the log under the limit for voters")
-	}
-}
-
 // TestReplicaGetsFewMessages writes and reads on the leader every millisecond for a second.
 func TestReplicaGetsFewMessages(t *testing.T) {
 	c, replica := newReplicaCluster(t)

@@ -398,26 +398,3 @@ func TestMemberBehindLogNeedsSnapshot(t *testing.T) {
 	}
 	t.Fatal("the member does not learn that it needs a snapshot transfer")
 }
-
-// TestLogIsKeptForSnapshotTransfer truncates the log while another member fetches the state, which it will have to
-// continue with the log.
-func TestLogIsKeptForSnapshotTransfer(t *testing.T) {
-	c, leader, _ := settled(t)
-	sent := leader.machine.Applied().Index
-	leader.core.ReportSnapshotTransfer(c.now, 9, sent)
-	for range 5 {
-		c.put(leader.core.config.ID, "k")
-		c.run(heartbeat)
-	}
-	if got := leader.core.CompactableIndex(c.now); got != sent {
-		t.Errorf("the log may be truncated up to entry %d during a transfer that reaches up to entry %d", got, sent)
-	}
-	during := leader.core.CatchingUp(c.now)
-	c.run(snapshotLogRetention + time.Second)
-	if after := leader.core.CatchingUp(c.now); !during || after {
-		t.Errorf("a member is catching up during the transfer: %v, after it: %v", during, after)
-	}
-	if got, want := leader.core.CompactableIndex(c.now), leader.machine.Applied().Index; got != want {
-		t.Errorf("after the transfer the log may be truncated up to entry %d, want %d", got, want)
-	}
-}

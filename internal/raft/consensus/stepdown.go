@@ -106,7 +106,7 @@ func (c *Core) discountPause() {
 	c.stepDown.behindSince = shift(c.stepDown.behindSince)
 	c.view.Progress = maps.Clone(c.view.Progress) // other goroutines read the old map
 	for id, p := range c.view.Progress {
-		p.lastActive = shift(p.lastActive)
+		p.LastActive = shift(p.LastActive)
 		c.view.Progress[id] = p
 	}
 }

@@ -85,18 +85,6 @@ func (l *LeaderClient) Promote(ctx context.Context, id uint64) error {
 	return err
 }
 
-// HoldLog tells a member to keep the log after an entry, for a member that is catching up.
-func (m *Mesh) HoldLog(ctx context.Context, member, index uint64) error {
-	_, err := m.Request(ctx, member, RequestReportTransfer, binary.BigEndian.AppendUint64(nil, index))
-	return err
-}
-
-// PinLog is HoldLog for a read replica, for which less is kept.
-func (m *Mesh) PinLog(ctx context.Context, member, index uint64) error {
-	_, err := m.Request(ctx, member, RequestPinLog, binary.BigEndian.AppendUint64(nil, index))
-	return err
-}
-
 // Lessor answers requests about leases with the deadlines of the leader. On other members it returns
 // lessor.ErrNotPrimary.
 type Lessor interface {
@@ -109,22 +97,15 @@ type Promoter interface {
 	Promote(ctx context.Context, id uint64) error
 }
 
-// TransferTracker records which snapshots members are fetching.
-type TransferTracker interface {
-	// ReportSnapshotTransfer records that a snapshot up to the given entry is being fetched from member id.
-	ReportSnapshotTransfer(id, index uint64)
-}
-
 // LeaderRequestHandler handles the requests that the LeaderClient of another member sends.
 type LeaderRequestHandler struct {
-	Lessor    Lessor
-	Promoter  Promoter
-	Transfers TransferTracker
+	Lessor   Lessor
+	Promoter Promoter
 }
 
 // HandleRequest implements RequestHandler.
-func (a LeaderRequestHandler) HandleRequest(ctx context.Context, from uint64, kind RequestKind, body []byte) ([]byte, error) {
-	if kind < RequestRenew || kind > RequestReportTransfer {
+func (a LeaderRequestHandler) HandleRequest(ctx context.Context, _ uint64, kind RequestKind, body []byte) ([]byte, error) {
+	if kind < RequestRenew || kind > RequestPromote {
 		return nil, ErrUnknownRequest
 	}
 	if len(body) != 8 {
@@ -149,8 +130,6 @@ func (a LeaderRequestHandler) HandleRequest(ctx context.Context, from uint64, ki
 		}
 	case RequestPromote:
 		err = a.Promoter.Promote(ctx, argument)
-	case RequestReportTransfer:
-		a.Transfers.ReportSnapshotTransfer(from, argument)
 	}
 	if err != nil {
 		return nil, toRemoteError(err)

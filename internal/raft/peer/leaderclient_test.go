@@ -16,8 +16,7 @@ import (
 
 // fakeLessor is a Lessor and a Promoter that knows lease 5 and learner 5.
 type fakeLessor struct {
-	err      error
-	fetching [2]uint64
+	err error
 }
 
 func (c fakeLessor) Renew(_ context.Context, id lease.ID) (int64, error) {
@@ -41,11 +40,8 @@ func (c fakeLessor) Promote(_ context.Context, id uint64) error {
 	return rpctypes.ErrGRPCLearnerNotReady
 }
 
-func (c *fakeLessor) ReportSnapshotTransfer(id, index uint64) { c.fetching = [2]uint64{id, index} }
-
 func TestLeaderClient(t *testing.T) {
-	fetches := new(fakeLessor)
-	answers := LeaderRequestHandler{Lessor: fakeLessor{}, Promoter: fakeLessor{}, Transfers: fetches}
+	answers := LeaderRequestHandler{Lessor: fakeLessor{}, Promoter: fakeLessor{}}
 	sites := newTestCluster(t, 2, func(o *Options) {
 		o.RequestHandler = requestHandlerFunc(func(ctx context.Context, from uint64, kind RequestKind, body []byte) ([]byte, error) {
 			return answers.HandleRequest(ctx, from, kind, body)
@@ -70,9 +66,6 @@ func TestLeaderClient(t *testing.T) {
 	}
 	if err := leader.Promote(ctx, 5); err != nil {
 		t.Errorf("promote: %v", err)
-	}
-	if err := leader.mesh.HoldLog(ctx, leader.status().Leader, 77); err != nil || fetches.fetching != [2]uint64{1, 77} {
-		t.Errorf("fetching: %v, %v", err, fetches.fetching)
 	}
 	err := leader.Promote(ctx, 6)
 	if !errors.Is(err, rpctypes.ErrGRPCLearnerNotReady) || status.Code(err) != codes.FailedPrecondition {

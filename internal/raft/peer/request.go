@@ -20,7 +20,7 @@ const (
 	RequestRenew          RequestKind = 1  // lease (8); response: time to live in seconds (8)
 	RequestTimeToLive     RequestKind = 2  // lease (8); response: remaining seconds (8), granted seconds (8), whether the lease exists (1)
 	RequestPromote        RequestKind = 3  // member (8); empty response
-	RequestReportTransfer RequestKind = 4  // log index (8); empty response
+	RequestReportTransfer RequestKind = 4  // log index (8) after which a member that catches up needs the log; empty response
 	RequestStatus         RequestKind = 6  // empty; response: the state of the member in JSON
 	RequestSelfReport     RequestKind = 7  // empty; response: a doctor.SelfReport
 	RequestLoad           RequestKind = 8  // a TopRequest in JSON; response: a TopResponse in JSON

@@ -132,14 +132,8 @@ func (r *Replica) SnapshotNotify() <-chan struct{} { return r.snapshotNeeded }
 // NeededSnapshot returns which snapshot transfer this member needs, nil if none.
 func (r *Replica) NeededSnapshot() *NeededSnapshot { return r.neededSnapshot.Load() }
 
-// ReportSnapshotTransfer reports snapshot transfers from a member, the oldest of which reaches up to index, so that the
-// log after it is kept.
-func (r *Replica) ReportSnapshotTransfer(from, index uint64) {
-	r.report(func(now time.Time) { r.core.ReportSnapshotTransfer(now, from, index) })
-}
-
-// CompactableIndex returns the index after which followers and snapshot transfers may still need the log.
+// CompactableIndex returns the index up to which raft does not read the log any more, except for other members.
 func (r *Replica) CompactableIndex() (index uint64) {
-	r.ask(func(now time.Time) { index = r.core.CompactableIndex(now) })
+	r.ask(func(time.Time) { index = r.core.CompactableIndex() })
 	return index
 }

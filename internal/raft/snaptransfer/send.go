@@ -178,9 +178,6 @@ func (s *Server) deleteSnapshot(ctx context.Context, q query, stop func()) error
 		return err
 	}
 	arrived := v.sent && q.frames == v.pos.frames
-	if arrived && s.o.OnDelivered != nil {
-		s.o.OnDelivered(time.Now(), v.to, v.content.view.Applied.Index)
-	}
 	err = v.close(arrived)
 	s.unregister(v)
 	return err

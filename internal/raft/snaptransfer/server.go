@@ -56,12 +56,10 @@ type Options struct {
 	// BytesPerSecond limits the compressed bytes that are sent per second to all members together. 0 means no
 	// fixed limit: the server sends as fast as it can without delaying puts.
 	BytesPerSecond int64
-	// OnStart is called for each new snapshot with the ID of the member that fetches it. The function that it returns
+	// OnStart is called before a snapshot is taken, with the ID of the member that fetches it. The function that it returns
 	// is called when the snapshot is closed, and arrived says whether the member has received it. OnStart may be nil.
 	OnStart func(to uint64) (ended func(arrived bool))
-	// OnDelivered is called when a member has received the snapshot that reaches up to index. It may be nil.
-	OnDelivered func(now time.Time, to, index uint64)
-	Log         *slog.Logger // nil discards the log
+	Log     *slog.Logger // nil discards the log
 }
 
 // Server sends snapshots of the state to other members.
@@ -191,7 +189,6 @@ func (s *Server) createSnapshot(to, least uint64, f form, stop func()) (*snapsho
 		return nil, newHTTPError(http.StatusServiceUnavailable, "this member has applied log entry %d, but %d is required", at, least)
 	}
 	v := newSnapshot(rand.Text())
-	v.to = to
 	<-v.token
 	if s.full() {
 		if _, err := s.expire(time.Now(), replaceableIdle); err != nil {
@@ -201,29 +198,15 @@ func (s *Server) createSnapshot(to, least uint64, f form, stop func()) (*snapsho
 	if err := s.register(v, stop); err != nil {
 		return nil, err
 	}
+	ended := s.o.OnStart(to)
 	c, err := s.openContent(f)
 	if err != nil {
+		ended(false)
 		s.unregister(v)
 		return nil, err
 	}
-	v.content, v.onClose = c, s.o.OnStart(to)
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	v.index = c.view.Applied.Index
+	v.content, v.onClose = c, ended
 	return v, nil
-}
-
-// OldestIndex returns the lowest applied index of the snapshots that certain members are fetching. They will need the
-// log after that index. ok is false if there are none.
-func (s *Server) OldestIndex(counts func(to uint64) bool) (index uint64, ok bool) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	for _, v := range s.snapshots {
-		if v.index != 0 && counts(v.to) && (!ok || v.index < index) {
-			index, ok = v.index, true
-		}
-	}
-	return index, ok
 }
 
 func (s *Server) full() bool {

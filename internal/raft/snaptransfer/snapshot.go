@@ -31,7 +31,6 @@ type position struct {
 // snapshot is a snapshot of the state that is being sent, with the position of the transfer.
 type snapshot struct {
 	id string
-	to uint64 // the member that fetches it
 	// token holds one token. The request that has taken it owns all fields except the last group.
 	token           chan struct{}
 	content         *content    // nil before the snapshot is created and after it is closed
@@ -48,7 +47,6 @@ type snapshot struct {
 	// Server.mu guards the following fields.
 	stop      func()    // interrupts the current transfer; nil if there is none
 	idleSince time.Time // when the last transfer ended
-	index     uint64    // applied index; 0 until it is known
 }
 
 func newSnapshot(id string) *snapshot {

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
-	"math"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -108,87 +107,12 @@ type fakeFollowers uint64
 
 func (n fakeFollowers) CompactableIndex() uint64 { return uint64(n) }
 
-func TestLogIsRetainedUpToLimit(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		e, m := openMachine(t, membership.Member{ID: 2})
-		for i := range 20 {
-			apply(t, m, &pb.PutRequest{Key: fmt.Appendf(nil, "%d", i)})
-		}
-		if err := e.Flush(); err != nil {
-			t.Fatal(err)
-		}
-		for _, step := range []struct {
-			follower fakeFollowers
-			backup   fakeFollowers // 0 for none
-			catchUp  uint64
-			size     int64
-			want     uint64
-		}{
-			{follower: 7, want: 7},
-			{follower: 19, catchUp: 5, want: 16},
-			{follower: 19, catchUp: 500, want: 0},
-			{follower: 19, catchUp: 5, size: MaxCatchUpLogBytes, want: 16},
-			{follower: 19, catchUp: 5, size: MaxCatchUpLogBytes + 1, want: 19},
-			{follower: 7, catchUp: 500, size: MaxRetainedLogBytes, want: 7},
-			{follower: 7, catchUp: 500, size: MaxRetainedLogBytes + 1, want: 21},
-			{follower: 19, backup: 9, catchUp: 5, size: MaxCatchUpLogBytes + 1, want: 9},
-			{follower: 19, backup: 20, catchUp: 5, size: MaxCatchUpLogBytes + 1, want: 19},
-			{follower: 19, backup: 9, catchUp: 5, size: MaxRetainedLogBytes + 1, want: 21},
-		} {
-			log := new(fakeLog)
-			log.size.Store(step.size)
-			o := LogCompactorOptions{Log: log, Engine: e, Machine: m, Followers: step.follower, CatchUp: step.catchUp}
-			if step.backup > 0 {
-				o.Backups = []LogReader{step.backup}
-			}
-			stop := startJob(t, NewLogCompactor(o).Run)
-			synctest.Wait()
-			if got := log.compacted.Load(); got != step.want {
-				t.Errorf("%+v: truncated up to %d", step, got)
-			}
-			stop()
-		}
-		if err := e.Close(); err != nil {
-			t.Fatal(err)
-		}
-	})
-}
-
-// TestSingleMemberKeepsNoLogForOthers checks that a cluster of one keeps no entries for members that are behind.
-func TestSingleMemberKeepsNoLogForOthers(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		for _, step := range []struct {
-			peers []membership.Member
-			want  uint64
-		}{{nil, 11}, {[]membership.Member{{ID: 2, Learner: true}}, 6}} {
-			e, m := openMachine(t, step.peers...)
-			for range 10 {
-				apply(t, m, &pb.PutRequest{Key: []byte("k")})
-			}
-			if err := e.Flush(); err != nil {
-				t.Fatal(err)
-			}
-			log := new(fakeLog)
-			stop := startJob(t, NewLogCompactor(LogCompactorOptions{
-				Log: log, Engine: e, Machine: m, Followers: fakeFollowers(math.MaxInt64), CatchUp: 5,
-			}).Run)
-			synctest.Wait()
-			if got := log.compacted.Load(); got != step.want {
-				t.Errorf("%d peers: truncated up to %d, want %d", len(step.peers), got, step.want)
-			}
-			stop()
-			if err := e.Close(); err != nil {
-				t.Fatal(err)
-			}
-		}
-	})
-}
-
 func TestLogIsCompactedOnlyUpToDurableIndex(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		e, m := openMachine(t)
 		log := new(fakeLog)
-		stop := startJob(t, NewLogCompactor(LogCompactorOptions{Log: log, Engine: e, Machine: m, Followers: fakeFollowers(math.MaxInt64)}).Run)
+		o := LogCompactorOptions{Log: log, Engine: e, Machine: m, KeepAfter: fakeFollowers(9).CompactableIndex}
+		stop := startJob(t, NewLogCompactor(o).Run)
 		for i := range 10 {
 			apply(t, m, &pb.PutRequest{Key: fmt.Appendf(nil, "%d", i)})
 		}
@@ -199,8 +123,8 @@ func TestLogIsCompactedOnlyUpToDurableIndex(t *testing.T) {
 		// When the log has grown too long, the state is flushed.
 		log.size.Store(MaxLogBytes + 1)
 		time.Sleep(5 * logCheckInterval)
-		if got := log.compacted.Load(); got != 11 {
-			t.Fatalf("truncated up to %d, want 11: everything was flushed", got)
+		if got := log.compacted.Load(); got != 9 {
+			t.Fatalf("truncated up to %d, want 9: everything was flushed, and the rest is needed", got)
 		}
 		stop()
 		if err := e.Close(); err != nil {

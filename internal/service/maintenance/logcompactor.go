@@ -3,10 +3,8 @@ package maintenance
 import (
 	"context"
 	"fmt"
-	"log/slog"
 	"time"
 
-	"github.com/keelson-db/keelson/internal/base/ctxtime"
 	"github.com/keelson-db/keelson/internal/state"
 	"github.com/keelson-db/keelson/internal/storage/diskspace"
 )
@@ -15,22 +13,6 @@ const (
 	// MaxLogBytes is the size of the raft log above which the state is flushed early, so that the log can be
 	// truncated (bytes). The log exceeds it by what is appended meanwhile.
 	MaxLogBytes = 128 << 20
-	// MaxRetainedLogBytes is the size of the raft log up to which it is kept for members that still need it:
-	// followers that have stopped, and continuous backups whose store does not accept anything (bytes). Above
-	// it, these members need a new snapshot transfer, and the backups have a gap.
-	MaxRetainedLogBytes = 1 << 30
-	// MaxHeldLogBytes takes the place of MaxRetainedLogBytes while a member is catching up (bytes). Above MaxRetainedLogBytes, the
-	// log takes at most half of the space that its volume has for it, so that it never makes the disk short.
-	MaxHeldLogBytes = 64 << 30
-	// MaxReplicaLogBytes is the size of the raft log up to which it is kept for read replicas (bytes). It is below
-	// MaxRetainedLogBytes, so that a slow replica costs no voter and no backup its part of the log.
-	MaxReplicaLogBytes = MaxRetainedLogBytes / 2
-	// holdGrace is how long MaxHeldLogBytes still applies after a member has caught up. The log shrinks meanwhile, so that its
-	// size does not count against the other readers.
-	holdGrace = time.Minute
-	// MaxCatchUpLogBytes is the size of the raft log up to which entries are kept for members that are behind and not
-	// active (bytes). One entry can hold hundreds of commands, so their number alone is no limit for the disk space.
-	MaxCatchUpLogBytes = 32 << 20
 	// shortLogBytes takes the place of MaxLogBytes while disk space is short (bytes).
 	shortLogBytes = 8 << 20
 	// logCheckInterval is the time between two checks of the log's size.
@@ -57,56 +39,28 @@ type LogReader interface {
 
 // LogCompactorOptions are the settings of a LogCompactor.
 type LogCompactorOptions struct {
-	Log       Log
-	Engine    Engine
-	Machine   *state.Machine
-	Followers LogReader
-	Backups   []LogReader
-	// Replicas returns the indexes after which read replicas need the log. It may be nil.
-	Replicas func() []uint64
-	// CatchingUp reports whether Followers includes a member that is catching up and makes progress. It may be nil.
-	CatchingUp func() bool
-	// StartDelay is how long the log of a member with peers is left alone after a start, until it has heard who needs it.
-	StartDelay time.Duration
-	Logger     *slog.Logger // required with CatchingUp or StartDelay
-	// CatchUp is how many applied entries are kept for members that are behind and not active, while the log has at most
-	// MaxCatchUpLogBytes. The log of a single member keeps none: a member that is added gets a snapshot.
-	CatchUp uint64
-	// Disk is the guard of the disk, or nil. While space is short, the log is kept only for members and backups that are
-	// less than MaxCatchUpLogBytes behind, and SyncLog is called after each truncation: segments are freed by the next synced
-	// append, and a member that refuses writes has none.
+	Log     Log
+	Engine  Engine
+	Machine *state.Machine
+	// KeepAfter returns the index after which others still need the log: see package retention.
+	KeepAfter func() uint64
+	// Disk is the guard of the disk, or nil. While space is short, SyncLog is called after each truncation: segments are
+	// freed by the next synced append, and a member that refuses writes has none.
 	Disk    *diskspace.Guard
 	SyncLog func()
 }
 
-// LogCompactor truncates the raft log up to the last entry that the state machine holds durably, and that neither
-// another member nor a backup needs.
-type LogCompactor struct {
-	opts                       LogCompactorOptions
-	maxBytes, maxRetainedBytes int64
-	heldAt                     time.Time // when a member was last catching up
-	truncated                  uint64    // the last index that was dropped; 0 before the first truncation
-	warned                     bool      // the log exceeds the limit for such members
-}
+// LogCompactor truncates the raft log up to the last entry that the state machine holds durably, and that nobody else
+// needs.
+type LogCompactor struct{ opts LogCompactorOptions }
 
 // NewLogCompactor returns a LogCompactor with the given options.
-func NewLogCompactor(o LogCompactorOptions) *LogCompactor {
-	return &LogCompactor{opts: o, maxBytes: MaxLogBytes, maxRetainedBytes: MaxRetainedLogBytes}
-}
+func NewLogCompactor(o LogCompactorOptions) *LogCompactor { return &LogCompactor{opts: o} }
 
 // Run truncates the log after each flush of the engine and once a second, until the context is done. When the
 // log exceeds MaxLogBytes because of unflushed entries, it requests a flush. It returns an error if the disk
 // fails.
 func (c *LogCompactor) Run(ctx context.Context) error {
-	if c.opts.StartDelay > 0 && c.hasPeers() && !c.short() {
-		if !ctxtime.Sleep(ctx, c.opts.StartDelay) {
-			return nil
-		}
-		if _, err := c.compact(); err != nil {
-			return err
-		}
-		c.opts.Logger.Debug("truncated the raft log after the start")
-	}
 	ticker := time.NewTicker(logCheckInterval)
 	defer ticker.Stop()
 	for {
@@ -120,7 +74,7 @@ func (c *LogCompactor) Run(ctx context.Context) error {
 			return nil
 		case <-flushed:
 		case <-ticker.C:
-			if unflushed && c.opts.Log.Size() > c.limit(c.maxBytes, shortLogBytes) {
+			if unflushed && c.opts.Log.Size() > c.flushAbove() {
 				if err := c.opts.Engine.Flush(); err != nil {
 					return fmt.Errorf("flush the state to truncate the raft log: %w", err)
 				}
@@ -131,59 +85,12 @@ func (c *LogCompactor) Run(ctx context.Context) error {
 
 func (c *LogCompactor) short() bool { return c.opts.Disk.Level() >= diskspace.Short }
 
-// limit returns the one of two limits that applies to the free disk space.
-func (c *LogCompactor) limit(ample, short int64) int64 {
+// flushAbove returns the size of the log above which the state is flushed (bytes).
+func (c *LogCompactor) flushAbove() int64 {
 	if c.short() {
-		return min(ample, short)
+		return shortLogBytes
 	}
-	return ample
-}
-
-// hasPeers reports whether the cluster has other members.
-func (c *LogCompactor) hasPeers() bool {
-	conf := c.opts.Machine.ConfState()
-	return len(conf.Voters)+len(conf.Learners) > 1
-}
-
-// retains reports whether a log of this size is kept for those who need it.
-func (c *LogCompactor) retains(size int64) bool {
-	limit := c.maxRetainedBytes
-	catchingUp := c.opts.CatchingUp != nil && c.opts.CatchingUp()
-	if catchingUp {
-		c.heldAt = time.Now()
-	}
-	if time.Since(c.heldAt) < holdGrace {
-		held := int64(MaxHeldLogBytes)
-		if surplus, known := c.opts.Disk.LogSurplus(); known {
-			held = min(held, (surplus+size)/2)
-		}
-		limit = max(limit, held)
-	}
-	limit = c.limit(limit, MaxCatchUpLogBytes)
-	if catchingUp && size > limit && !c.warned {
-		c.opts.Logger.Warn("the raft log has reached the limit for members that are catching up, so such a member may have to fetch another snapshot: "+
-			"free disk space here, lower the write rate, or give that member a faster disk or network", "log-bytes", size, "limit", limit)
-	}
-	c.warned = catchingUp && (c.warned || size > limit)
-	return size <= limit
-}
-
-// spareReplicas lowers the index up to which a log of this size is truncated to what read replicas need. Above their limit it gives
-// up those in the older half, so that one slow replica does not cost the others a snapshot.
-func (c *LogCompactor) spareReplicas(to uint64, size int64) uint64 {
-	if c.opts.Replicas == nil {
-		return to
-	}
-	oldest := c.truncated
-	if size > c.limit(MaxReplicaLogBytes, MaxCatchUpLogBytes/2) {
-		oldest = (oldest + c.opts.Machine.Applied().Index + 1) / 2
-	}
-	for _, index := range c.opts.Replicas() {
-		if index >= oldest {
-			to = min(to, index)
-		}
-	}
-	return to
+	return MaxLogBytes
 }
 
 // compact truncates the log as far as possible, and reports whether a flush of the engine would allow more.
@@ -192,23 +99,12 @@ func (c *LogCompactor) compact() (unflushed bool, err error) {
 	if err != nil {
 		return false, fmt.Errorf("truncate the raft log: %w", err)
 	}
-	to, size := c.opts.Machine.Applied().Index, c.opts.Log.Size()
-	if size <= c.limit(MaxCatchUpLogBytes, shortLogBytes) && c.hasPeers() {
-		to -= min(to, c.opts.CatchUp)
-	}
-	if c.retains(size) {
-		to = min(to, c.opts.Followers.CompactableIndex())
-		for _, b := range c.opts.Backups {
-			to = min(to, b.CompactableIndex())
-		}
-	}
-	to = c.spareReplicas(to, size)
-	unflushed, c.truncated = to > durable.Index, max(c.truncated, min(to, durable.Index))
+	to := c.opts.KeepAfter()
 	if err := c.opts.Log.Compact(min(to, durable.Index)); err != nil {
 		return false, fmt.Errorf("truncate the raft log: %w", err)
 	}
 	if c.short() {
 		c.opts.SyncLog()
 	}
-	return unflushed, nil
+	return to > durable.Index, nil
 }

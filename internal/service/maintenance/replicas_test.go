@@ -11,8 +11,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
-
 	"github.com/keelson-db/keelson/internal/state"
 	"github.com/keelson-db/keelson/internal/state/command"
 	"github.com/keelson-db/keelson/internal/state/membership"
@@ -98,30 +96,6 @@ func TestDivergedReplicaStopsAlone(t *testing.T) {
 			t.Errorf("%x have raised an alarm", ids)
 		}
 	})
-}
-
-// TestSlowReplicaLosesTheLogAlone has replicas at the entries 3 and 18 of 21.
-func TestSlowReplicaLosesTheLogAlone(t *testing.T) {
-	e, m := openReplica(t, 1, membership.Member{ID: 2})
-	for range 20 {
-		apply(t, m, &pb.PutRequest{Key: []byte("k")})
-	}
-	if err := e.Flush(); err != nil {
-		t.Fatal(err)
-	}
-	log := new(fakeLog)
-	c := NewLogCompactor(LogCompactorOptions{
-		Log: log, Engine: e, Machine: m, Followers: fakeFollowers(20), Replicas: func() []uint64 { return []uint64{18, 3} },
-	})
-	for _, step := range []struct {
-		size int64
-		want uint64
-	}{{MaxReplicaLogBytes, 3}, {MaxReplicaLogBytes + 1, 18}, {1, 18}, {MaxReplicaLogBytes + 1, 20}} {
-		log.size.Store(step.size)
-		if _, err := c.compact(); err != nil || log.compacted.Load() != step.want {
-			t.Errorf("a log of %d bytes is truncated up to %d, want %d: %v", step.size, log.compacted.Load(), step.want, err)
-		}
-	}
 }
 
 func TestLevelWaitsForReplicasOnlyAWhile(t *testing.T) {

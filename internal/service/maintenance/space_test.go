@@ -104,7 +104,7 @@ func TestLateDiskAlarmIsCleared(t *testing.T) {
 	})
 }
 
-func TestRetainedLogGivesWay(t *testing.T) {
+func TestLogIsTruncatedEarlyOnShortDisk(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		e, m := openMachine(t, membership.Member{ID: 2})
 		for range 20 {
@@ -112,10 +112,11 @@ func TestRetainedLogGivesWay(t *testing.T) {
 		}
 		disk, setFree := newDisk()
 		log := new(fakeLog)
-		log.size.Store(MaxCatchUpLogBytes + 1)
+		log.size.Store(shortLogBytes + 1)
 		var synced atomic.Bool
 		stop := startJob(t, NewLogCompactor(LogCompactorOptions{
-			Log: log, Engine: e, Machine: m, Followers: fakeFollowers(1), Disk: disk, SyncLog: func() { synced.Store(true) },
+			Log: log, Engine: e, Machine: m, KeepAfter: fakeFollowers(21).CompactableIndex,
+			Disk: disk, SyncLog: func() { synced.Store(true) },
 		}).Run)
 		for _, step := range []struct{ free, want uint64 }{{ampleBytes, 1}, {shortBytes, 21}} {
 			setFree(step.free)

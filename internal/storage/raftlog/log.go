@@ -178,6 +178,23 @@ func (l *Log) Size() int64 {
 	return n
 }
 
+// SizeAfter returns what Size would be after Compact(index), once the obsolete segments are recycled.
+func (l *Log) SizeAfter(index uint64) (bytes int64) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	first := l.segments[len(l.segments)-1].number
+	index = max(index, l.index.prefix.index)
+	if index < l.index.last() {
+		first = l.index.lookup(index + 1).segment
+	}
+	for _, s := range l.segments {
+		if s.number >= first {
+			bytes += s.used
+		}
+	}
+	return bytes
+}
+
 // fail records err as the log's final error and returns that error.
 func (l *Log) fail(err error) error {
 	l.mu.Lock()

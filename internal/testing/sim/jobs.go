@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/keelson-db/keelson/internal/raft/consensus"
+	"github.com/keelson-db/keelson/internal/raft/retention"
 	"github.com/keelson-db/keelson/internal/replication"
 	"github.com/keelson-db/keelson/internal/state"
 	"github.com/keelson-db/keelson/internal/state/archive"
@@ -56,7 +57,12 @@ func (p *process) compactLog() error {
 		return err
 	}
 	to := p.machine.Applied().Index
-	to = min(to-min(to, p.sim.setting.keepEntries), p.core.CompactableIndex(p.now()), durable.Index)
+	to = min(to-min(to, p.sim.setting.keepEntries), p.core.CompactableIndex(), durable.Index)
+	for _, h := range p.holds.Holds(p.now(), p.core.View().Progress) {
+		if h.Holder != retention.Replica { // the logs are too small for caps, so this is how a replica loses the log
+			to = min(to, h.Index)
+		}
+	}
 	return p.log.Compact(to)
 }
 
@@ -164,13 +170,17 @@ func (p *process) source(least uint64) *process {
 
 // reportTransfer lets this member and all voters keep the log after an entry.
 func (p *process) reportTransfer(index uint64) {
-	p.core.ReportSnapshotTransfer(p.now(), p.member.id, index)
+	p.holdLog(index)
 	for _, m := range p.sim.members {
 		known, ok := p.machine.Members().Get(membership.ID(m.id))
 		if voter := m.process; ok && !known.Learner && p.links[m.id] != nil && voter != nil && !voter.paused {
-			voter.core.ReportSnapshotTransfer(voter.now(), p.member.id, index)
+			voter.holdLog(index)
 		}
 	}
+}
+
+func (p *process) holdLog(index uint64) {
+	p.holds.Add(retention.Hold{Holder: retention.CatchingUp, Index: index, Until: p.now().Add(retention.ReportTime)})
 }
 
 // stateCopy is a copied state.

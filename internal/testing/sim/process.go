@@ -6,6 +6,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 
 	"github.com/keelson-db/keelson/internal/raft/consensus"
+	"github.com/keelson-db/keelson/internal/raft/retention"
 	"github.com/keelson-db/keelson/internal/replication"
 	"github.com/keelson-db/keelson/internal/service/lessor"
 	"github.com/keelson-db/keelson/internal/service/watch"
@@ -26,6 +27,7 @@ type process struct {
 	machine *check.Machine
 	core    *consensus.Core
 	view    *consensus.View
+	holds   retention.Table
 	lastID  uint64 // of a proposal
 	links   map[uint64]*link
 
