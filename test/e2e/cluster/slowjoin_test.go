@@ -49,9 +49,9 @@ func randomText(bytes int) string {
 	return base64.StdEncoding.EncodeToString(b)
 }
 
-// outpace restarts a follower behind a link that carries less than two clients write. They write until finish is
-// called, which also heals the link and checks the data.
-func outpace(t *testing.T, args ...string) (leader, slow *harness.Member, finish func()) {
+// outpace restarts a follower behind a link of rate bytes a second, less than two clients write. They write until
+// finish is called, which also heals the link and checks the data.
+func outpace(t *testing.T, rate int, args ...string) (leader, slow *harness.Member, finish func()) {
 	t.Helper()
 	c := harness.StartCluster(t, harness.ClusterConfig{Proxied: true, Args: args})
 	leader, slow = c.Leader(t), c.Followers(t)[0]
@@ -71,7 +71,7 @@ func outpace(t *testing.T, args ...string) (leader, slow *harness.Member, finish
 			return nil
 		})
 	}
-	throttle(c, slow, 1<<20)
+	throttle(c, slow, rate)
 	c.Launch(t, slow)
 	return leader, slow, func() {
 		stop()
@@ -97,7 +97,7 @@ func reports(m *harness.Member, text string, want bool) func() error {
 
 func TestSlowMemberDelaysNobodyAndSaysSo(t *testing.T) {
 	onlyLong(t)
-	leader, slow, finish := outpace(t)
+	leader, slow, finish := outpace(t, 128<<10)
 	harness.Eventually(t, joinTimeout, "the member says that it is outpaced", reports(leader, `"outpaced"`, true))
 	const setting = "--catch-up-write-delay"
 	if status := mustRun(t, slow, "status"); !strings.Contains(status, setting) {
@@ -115,7 +115,7 @@ func TestSlowMemberDelaysNobodyAndSaysSo(t *testing.T) {
 
 func TestSlowMemberCatchesUpWithWriteDelay(t *testing.T) {
 	onlyLong(t)
-	leader, slow, finish := outpace(t, "--catch-up-write-delay=200ms")
+	leader, slow, finish := outpace(t, 1<<20, "--catch-up-write-delay=200ms")
 	harness.Eventually(t, harness.SettleTimeout, "the member replays the log", reports(leader, `"replaying"`, true))
 	if status := mustRun(t, slow, "status"); !strings.Contains(status, "entries behind") {
 		t.Errorf("its status is\n%s", status)
