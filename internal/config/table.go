@@ -435,7 +435,9 @@ func maintenanceOptions(c *Config, raw *rawFlags) []option {
 		{keelsonOnly, size(&raw.historyMaxBytes), "history-max-bytes", "1073741824", "",
 			"Size in bytes above which the oldest of these changes are removed before their time.", ""},
 		{keelsonOnly, size(&c.SnapshotRate), "snapshot-rate", "0", "", "Limit for sending the state to another member, in bytes per second; 0 means no limit.", ""},
-		{keelsonOnly, duration(&c.CatchUpWriteDelay), "catch-up-write-delay", "0", "", "Longest time by which the leader delays each write while a member replays the log too slowly to catch up, such as 200ms; at most 1s. 0 never slows clients down for a member.", ""},
+		{keelsonOnly, duration(&c.CatchUpWriteDelay), "catch-up-write-delay", "0", "",
+			"Longest time by which the leader delays each write while a member replays the log too slowly to catch up, " +
+				"such as 200ms; at most 1s. 0 never slows clients down for a member.", ""},
 		{keelsonOnly, duration(&c.CompareInterval), "compare-interval", "10s", "", "Interval at which the members compare their data; at least 1s, 0 disables it. A member that differs from the majority stops.", ""},
 		{keelsonOnly, boolean(&c.ImportPartial), "import-partial", "false", "",
 			"Import the data directory of an etcd although it has data that cannot be imported, " +

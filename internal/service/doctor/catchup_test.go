@@ -10,7 +10,9 @@ import (
 
 func catchUpCases(t *testing.T) []ruleCase {
 	t.Helper()
-	report := func(m *Member, s *keelsonpb.CatchUpStatus) { keelsonpb.AttachCatchUp((*pb.StatusResponse)(m.Status), s) }
+	report := func(m *Member, s *keelsonpb.CatchUpStatus) {
+		keelsonpb.AttachCatchUp((*pb.StatusResponse)(m.Status), s)
+	}
 	noRoom := &keelsonpb.CatchUpStatus{Phase: "fetching", MissingBytes: 3 << 20}
 	return []ruleCase{
 		{"member gains", func(f *Facts) {

@@ -54,7 +54,6 @@ func checkReplicas(f *Facts) (found []Finding) {
 					"\"keelson recover\" makes a cluster from the replica.",
 				Command: "journalctl -u keelson -g 'no connection' -n 5",
 			}, m))
-		case m.catchUp().GetMissingBytes() > 0: // see checkCatchUp
 		case lag >= maxReplicaLag && f.leader() != nil:
 			found = append(found, Finding{
 				ID: "replica-behind", Severity: Warning, Certainty: Certain, Members: names([]*Member{m}),
