@@ -22,7 +22,7 @@ EVERYDAY = -vet=off -exec 'env -u GOGC' -timeout $(HUNG) -run '$(RUN)' ./...
 HISTORIES ?= 100
 # The targets that `make nightly` runs.
 PARTS = lint race mutants compat h2spec interop clients monitoring console backup backupsim helm kubernetes packages fuzz faults \
-	cluster imports
+	cluster imports sick
 
 .DEFAULT_GOAL := help
 .PHONY: help build run test check unit integration clients short race sim mutants compat cluster sick imports nightly bench pgo fuzz lint proto kubeschema dump clean monitoring console helm kubernetes packages release faults h2spec interop backup backupsim

@@ -184,8 +184,8 @@ func (c *testCluster) corruptState(i int, key string) {
 	}
 }
 
-// TestDivergedMemberStopsAndRejoins changes the state of one member. The member must log the key that differs, raise
-// the CORRUPT alarm and stop. It must stop again after a restart, and work again after it has rejoined with a snapshot.
+// TestDivergedMemberStopsAndRejoins changes the state of one member. The member must log the key that differs and
+// stop, without an alarm. It must stop again after a restart, and work again after it has rejoined with a snapshot.
 func TestDivergedMemberStopsAndRejoins(t *testing.T) {
 	t.Parallel()
 	c := newTestCluster(t)
@@ -209,11 +209,12 @@ func TestDivergedMemberStopsAndRejoins(t *testing.T) {
 			t.Errorf("the member does not say %s:\n%s", words, told)
 		}
 	}
-	if all := c.alarms(0); len(all) != 1 || all[0].Alarm != pb.AlarmType_CORRUPT {
+	if all := c.alarms(0); len(all) > 0 {
 		t.Errorf("the alarms are %v", all)
 	}
+	c.put(0, "meanwhile")
 	c.start(odd, "--auto-rejoin")
-	c.put(odd, "b") // it serves again, and the alarm, which refused writes, is gone
+	c.put(odd, "b") // it serves again
 	if strings.Contains(c.members[0].log.String(), "differs") || strings.Contains(c.members[1].log.String(), "differs") {
 		t.Error("a member that does not differ says that it does")
 	}

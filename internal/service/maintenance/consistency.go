@@ -59,7 +59,7 @@ func NewConsistencyChecker(o ConsistencyCheckerOptions) *ConsistencyChecker {
 }
 
 // Run takes part in comparisons until the context is done. If this member differs from the majority, Run
-// raises the CORRUPT alarm, logs where the data differs and returns ErrDiverged: the member must stop. It
+// logs where the data differs and returns ErrDiverged: the member must stop. It
 // also returns ErrDiverged at once if an earlier run has found the difference.
 func (c *ConsistencyChecker) Run(ctx context.Context) error {
 	if err := c.checkEarlierResult(); err != nil {
@@ -129,10 +129,8 @@ func (c *ConsistencyChecker) checkEarlierResult() error {
 }
 
 // replaceMemberHint is the advice to the operator of a member that differs.
-const replaceMemberHint = "start this member with --auto-rejoin, or remove it and let a new one join, which also clears the alarm"
-
-// replaceReplicaHint is that advice for a read replica.
-const replaceReplicaHint = "the cluster goes on without this read replica: start it with --auto-rejoin, or remove it and let a new one join"
+const replaceMemberHint = "the cluster goes on without this member: start it with --auto-rejoin, " +
+	"or remove it and let a new one join"
 
 // handleMark reports this member's hash for a mark, once, and then evaluates all reports for it. late is set if there
 // is a newer mark.
@@ -152,33 +150,26 @@ func (c *ConsistencyChecker) handleMark(ctx context.Context, m state.Mark, late 
 		return nil
 	}
 	seen.evaluated = true
-	if c.opts.Machine.Members().LocalIsReplica() {
-		return c.stopReplica(ctx, m, v)
+	if v.differs {
+		return c.stop(ctx, m, v)
 	}
-	if v.undecided {
-		c.opts.Logger.Error("members differ and none of them is known to be in the majority: raising the alarm CORRUPT, writes are refused from now on; "+
-			"find out from the members' logs which one has the right data, and replace the others", "mark", fmt.Sprintf("%x", m.ID), "revision", int64(m.Rev))
+	if !c.opts.Machine.Members().LocalIsReplica() {
+		c.opts.Logger.Error("members differ and none of them is known to be in the majority: raising the alarm CORRUPT, "+
+			"writes are refused from now on; find out from the members' logs which one has the right data, "+
+			"and replace the others", "mark", fmt.Sprintf("%x", m.ID), "revision", int64(m.Rev))
 		c.raiseAlarm(ctx)
 		c.logDifference(ctx, m, v)
-		return nil
 	}
-	// Protect the cluster first: record the finding and raise the alarm before looking for the difference.
-	noted := c.opts.Machine.SetDiverged(m.Rev)
-	c.raiseAlarm(ctx)
-	c.logDifference(ctx, m, v)
-	return errors.Join(fmt.Errorf("%w: members %s agree on other data; the first difference is in the log. The alarm CORRUPT was raised; "+
-		"%s", ErrDiverged, hexIDs(v.others), replaceMemberHint), noted)
+	return nil
 }
 
-// stopReplica returns ErrDiverged if this read replica differs from the majority. Voters that differ raise the alarm themselves.
-func (c *ConsistencyChecker) stopReplica(ctx context.Context, m state.Mark, v comparison) error {
-	if !v.differs {
-		return nil
-	}
+// stop returns the error that ends a member which differs from the majority. It raises no alarm, because that would
+// stop the writes of the majority, whose data is right.
+func (c *ConsistencyChecker) stop(ctx context.Context, m state.Mark, v comparison) error {
 	noted := c.opts.Machine.SetDiverged(m.Rev)
 	c.logDifference(ctx, m, v)
 	return errors.Join(fmt.Errorf("%w: members %s agree on other data; the first difference is in the log; %s",
-		ErrDiverged, hexIDs(v.others), replaceReplicaHint), noted)
+		ErrDiverged, hexIDs(v.others), replaceMemberHint), noted)
 }
 
 // proposeReport proposes a report with the hash of this member's state at a mark.

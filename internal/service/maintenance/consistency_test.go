@@ -189,14 +189,18 @@ func TestDivergedMemberStopsAndLogsDifference(t *testing.T) {
 				t.Errorf("%d ended with %v", id, err)
 			}
 		}
-		if got := c.alarmMembers(); len(got) != 1 || got[0] != 5 {
-			t.Errorf("alarms of %x", got)
+		if got := c.alarmMembers(); len(got) > 0 {
+			t.Errorf("alarms of %x stop the writes of the majority", got)
 		}
 		if want := `first-difference="revision 22, key \"odd\""`; !strings.Contains(log.String(), want) {
 			t.Errorf("the log does not say %s:\n%s", want, log.String())
 		}
-		// The alarm is removed together with the member, so that the cluster accepts writes when its
-		// replacement joins.
+		// An alarm, as earlier releases raise it, is removed together with the member, so that the cluster accepts
+		// writes when its replacement joins.
+		alarm := &pb.AlarmRequest{Action: pb.AlarmRequest_ACTIVATE, MemberID: 5, Alarm: pb.AlarmType_CORRUPT}
+		if err := propose(t.Context(), c, alarm); err != nil || len(c.alarmMembers()) != 1 {
+			t.Fatalf("alarms of %x: %v", c.alarmMembers(), err)
+		}
 		m := c.members[3]
 		m.Begin()
 		if _, err := m.ApplyMemberChange(command.MemberChange{Kind: command.RemoveMember, Member: 5}); err != nil {

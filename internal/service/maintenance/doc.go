@@ -9,7 +9,7 @@
 //   - Quota refuses requests that would make the state too large or for which the disk is too full, raises the NOSPACE
 //     alarm, and clears it when there is space again.
 //   - Reclaimer limits the archive to what the disk can spare, and frees the files of deleted rows.
-//   - ChecksumVerifier compares stored records with their checksums, and raises the CORRUPT alarm.
+//   - ChecksumVerifier compares stored records with their checksums, and stops a damaged member or raises the CORRUPT alarm.
 //   - ConsistencyChecker lets the members compare their data, and stops a member that differs from the majority.
 //   - FeatureLevelUpgrader raises the cluster's feature level when every member supports the next one.
 //   - Autopilot promotes learners that have caught up, and removes dead members that have a replacement.

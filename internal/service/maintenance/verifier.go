@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -37,8 +38,8 @@ type ChecksumVerifierOptions struct {
 	Logger            *slog.Logger
 }
 
-// ChecksumVerifier verifies the records that this member has stored against their checksums, and raises the CORRUPT
-// alarm for this member if a record is damaged. A read replica stops instead.
+// ChecksumVerifier verifies the records that this member has stored against their checksums, and stops the member
+// if one is damaged. A member that the cluster cannot do without raises the CORRUPT alarm instead.
 type ChecksumVerifier struct {
 	opts        ChecksumVerifierOptions
 	verifiedRev mvcc.Rev // the compaction up to which records were last checked
@@ -98,8 +99,8 @@ func (c *ChecksumVerifier) verify(ctx context.Context, upTo mvcc.Rev) (found boo
 	switch {
 	case ctx.Err() != nil:
 		return false, nil
-	case ok && c.opts.Machine.Members().LocalIsReplica():
-		return true, errors.Join(fmt.Errorf("%w: %w; %s", ErrDiverged, damaged, replaceReplicaHint), c.opts.Machine.SetDiverged(upTo))
+	case ok && c.dispensable():
+		return true, errors.Join(fmt.Errorf("%w: %w; %s", ErrDiverged, damaged, replaceMemberHint), c.opts.Machine.SetDiverged(upTo))
 	case ok:
 		c.raiseAlarm(ctx, damaged)
 		return true, nil
@@ -108,6 +109,12 @@ func (c *ChecksumVerifier) verify(ctx context.Context, upTo mvcc.Rev) (found boo
 	}
 	c.opts.Logger.Info("checked the stored records: all are as they were written", "revision", int64(upTo), "bytes", total, "took", time.Since(start).String())
 	return false, nil
+}
+
+// dispensable reports whether the other voters are a quorum without this member.
+func (c *ChecksumVerifier) dispensable() bool {
+	voters := c.opts.Machine.ConfState().GetVoters()
+	return len(voters) > 2 || !slices.Contains(voters, uint64(c.opts.Machine.Members().LocalID()))
 }
 
 func (c *ChecksumVerifier) raiseAlarm(ctx context.Context, damaged *storage.DamagedError) {

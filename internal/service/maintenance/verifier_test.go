@@ -2,6 +2,7 @@ package maintenance
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"log/slog"
@@ -14,6 +15,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"github.com/keelson-db/keelson/internal/state"
+	"github.com/keelson-db/keelson/internal/state/membership"
 	"github.com/keelson-db/keelson/internal/state/mvcc"
 	"github.com/keelson-db/keelson/internal/storage"
 )
@@ -44,6 +46,23 @@ func runVerifier(t *testing.T, every, compacted time.Duration, log io.Writer, sc
 		scenario(w)
 		stop()
 		w.close()
+	})
+}
+
+func TestDamagedMemberOfThreeStopsWithoutAlarm(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newFixture(t)
+		w.close()
+		w.engine, w.machine = openMachine(t, membership.Member{ID: 2}, membership.Member{ID: 3})
+		defer w.close()
+		w.puts(20)
+		w.corruptRecord("1", 6)
+		err := NewChecksumVerifier(ChecksumVerifierOptions{
+			Interval: time.Hour, Machine: w.machine, Proposer: w, Logger: slog.New(slog.DiscardHandler),
+		}).Run(t.Context())
+		if !errors.Is(err, ErrDiverged) || w.hasCorruptAlarm() {
+			t.Errorf("the verifier ends with %v, and the alarms are %v", err, w.machine.Alarms())
+		}
 	})
 }
 
