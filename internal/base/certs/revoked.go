@@ -7,8 +7,9 @@ import (
 	"os"
 )
 
-// RefuseRevoked reads the revocation lists in a file once, and returns a tls.Config.VerifyConnection for a client. It refuses a server
-// whose certificate does not lead to one of the roots or is revoked. Without roots, those of the system count.
+// RefuseRevoked reads the revocation lists in a file once, and returns a tls.Config.VerifyConnection for a client. It
+// refuses a server whose certificate is revoked or does not chain to one of the roots. If roots is nil, the system's
+// roots are used.
 func RefuseRevoked(file string, roots *x509.CertPool) (func(tls.ConnectionState) error, error) {
 	data, err := os.ReadFile(file)
 	if err != nil {

@@ -136,7 +136,8 @@ func readFile(path string) (stamp, []byte, error) {
 	if len(data) > maxFileBytes {
 		return stamp{}, nil, fmt.Errorf("%s is larger than %d bytes", path, maxFileBytes)
 	}
-	if data = textfile.DecodePEM(data); truncatedPEM(data) {
+	data = textfile.DecodePEM(data)
+	if truncatedPEM(data) {
 		return stamp{}, nil, fmt.Errorf("%s ends in the middle of a PEM block", path)
 	}
 	return stamp{info}, data, nil

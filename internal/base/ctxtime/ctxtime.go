@@ -1,4 +1,4 @@
-// Package ctxtime has waits that end with a context.
+// Package ctxtime provides sleeps and tickers that end when a context is done.
 package ctxtime
 
 import (
@@ -20,19 +20,24 @@ func Sleep(ctx context.Context, d time.Duration) bool {
 // Ticks yields the time every d until ctx is done. Ticks that a slow loop misses are dropped.
 func Ticks(ctx context.Context, d time.Duration) iter.Seq[time.Time] { return ticks(ctx, d, false) }
 
-// Rounds is Ticks with a first round at once.
+// Rounds is like Ticks, but also yields once immediately.
 func Rounds(ctx context.Context, d time.Duration) iter.Seq[time.Time] { return ticks(ctx, d, true) }
 
 func ticks(ctx context.Context, d time.Duration, atOnce bool) iter.Seq[time.Time] {
 	return func(yield func(time.Time) bool) {
 		ticker := time.NewTicker(d)
 		defer ticker.Stop()
-		for more := !atOnce || yield(time.Now()); more; {
+		if atOnce && !yield(time.Now()) {
+			return
+		}
+		for {
 			select {
 			case <-ctx.Done():
 				return
 			case now := <-ticker.C:
-				more = yield(now)
+				if !yield(now) {
+					return
+				}
 			}
 		}
 	}

@@ -1,14 +1,15 @@
 // Package delta describes a value by its differences from a similar one, the base.
 //
-// A delta is a sequence of instructions. Each begins with a uvarint that holds a length, times two, plus one for a copy:
+// A delta is a sequence of instructions. Each begins with a uvarint whose lowest bit is 1 for a copy and 0 for an
+// insert, and whose other bits are the length:
 //
 //	insert  the bytes follow
 //	copy    a varint follows: where the bytes are in the base, relative to the end of the previous copy
 //
 // A zero byte inserts nothing, so a delta can be padded.
 //
-// Compressors that take the base as a dictionary index all of it and encode with entropy, which costs several times the
-// processor time. Append indexes a sample and only looks for long matches.
+// A general compressor with the base as its dictionary would index the whole base and entropy-code the result, which
+// takes several times as much CPU. Append indexes only a sample of the base and looks only for long matches.
 package delta
 
 import (
@@ -20,6 +21,8 @@ import (
 const (
 	// wordBytes is the length of the shortest copy.
 	wordBytes = 8
+	// tableBits sets the size of the index. A larger one samples a large base more densely, but every call of Append
+	// has to clear it.
 	tableBits = 12
 	// maxSamples bounds the positions of the base that are indexed, so that the table stays half empty.
 	maxSamples = 1 << (tableBits - 1)
@@ -28,14 +31,16 @@ const (
 // ErrMalformed means that a delta does not fit its base, or does not yield the expected length.
 var ErrMalformed = errors.New("malformed delta")
 
-// index finds words in a base. It holds positions, of which any may be wrong.
+// index maps the hash of a word to a position in the base. Hashes collide, so the caller must compare the bytes at that
+// position.
 type index [1 << tableBits]uint32
 
 func word(b []byte, at int) uint64 { return binary.LittleEndian.Uint64(b[at:]) }
 
 func (x *index) slot(w uint64) *uint32 { return &x[w*0x9e3779b97f4a7c15>>(64-tableBits)] }
 
-// Append appends the delta that turns base into value. It gives up, and returns false, if that takes more than limit bytes.
+// Append appends the delta that turns base into value. It gives up, and returns false, if that takes more than limit
+// bytes.
 func Append(dst, base, value []byte, limit int) ([]byte, bool) {
 	if len(base) < wordBytes {
 		return dst, false
@@ -47,10 +52,11 @@ func Append(dst, base, value []byte, limit int) ([]byte, bool) {
 	limit += len(dst)
 	done, copied := 0, 0 // the ends of the last copy in value and in base
 	for at := 0; at+wordBytes <= len(value) && len(dst)+at-done <= limit; {
-		// Most changes replace bytes with as many others, so first try to go on behind the last copy.
+		// Most changes replace bytes with the same number of bytes, so first try the same alignment as the last copy.
 		w, from := word(value, at), copied+at-done
 		if from+wordBytes > len(base) || word(base, from) != w {
-			if from = int(*x.slot(w)); word(base, from) != w {
+			from = int(*x.slot(w))
+			if word(base, from) != w {
 				at++
 				continue
 			}
@@ -78,7 +84,7 @@ func appendInsert(dst, b []byte) []byte {
 	return append(binary.AppendUvarint(dst, uint64(len(b))<<1), b...)
 }
 
-// commonPrefix returns the number of bytes with which both begin.
+// commonPrefix returns the length of the common prefix of a and b.
 func commonPrefix(a, b []byte) (n int) {
 	end := min(len(a), len(b))
 	for ; n+wordBytes <= end; n += wordBytes {

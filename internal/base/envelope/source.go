@@ -79,7 +79,7 @@ func newKEK(key []byte) (k kek, err error) {
 // read returns the keys in the file, at least one.
 func (f keyFile) read() ([]kek, error) {
 	path := string(f)
-	// The command appends, so it destroys no key wherever it is pasted.
+	// The suggested command appends to the file, so it cannot destroy a key if it is run on the wrong machine.
 	restore := fmt.Sprintf("put the file back from your copy, because no other key decrypts the data; "+
 		"only if nothing is encrypted yet, create one with: (umask 077; openssl rand -base64 32 >> %s)", path)
 	info, err := os.Stat(path)
@@ -98,12 +98,14 @@ func (f keyFile) read() ([]kek, error) {
 	}
 	var keys []kek
 	for n, line := range strings.Split(string(textfile.Decode(content)), "\n") {
-		if line = withoutComment(line); line == "" {
+		line = withoutComment(line)
+		if line == "" {
 			continue
 		}
 		key, err := base64.StdEncoding.DecodeString(line)
 		if err != nil || len(key) != keyBytes {
-			return nil, fmt.Errorf("line %d of %s is not an encryption key of %d bytes in base64: correct the line, or put # before it if it is a comment; "+
+			return nil, fmt.Errorf("line %d of %s is not an encryption key of %d bytes in base64: "+
+				"correct the line, or put # before it if it is a comment; "+
 				"keep a copy of the file, because data may be encrypted with its keys", n+1, path, keyBytes)
 		}
 		k, err := newKEK(key)
@@ -118,8 +120,8 @@ func (f keyFile) read() ([]kek, error) {
 	return keys, nil
 }
 
-// withoutComment returns a line of a key file without blanks around it and without a comment, which begins with #, ; or
-// the word //. Two slashes alone can be a part of a key.
+// withoutComment returns a line of a key file without its comment and surrounding blanks. A comment begins with #, with
+// ; or with // as a separate word, since base64 can contain two slashes.
 func withoutComment(line string) string {
 	if i := strings.IndexAny(line, "#;"); i >= 0 {
 		line = line[:i]

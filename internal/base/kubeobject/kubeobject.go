@@ -1,5 +1,5 @@
-// Package kubeobject decodes the objects that Kubernetes stores as protocol buffers into the form that kubectl prints. A field
-// that the schema lacks is named by its number.
+// Package kubeobject decodes the objects that Kubernetes stores as protocol buffers into the form that kubectl prints.
+// A field that the schema lacks is named by its number.
 //
 // Goroutines: none. Limits: maxDepth.
 package kubeobject
@@ -25,10 +25,10 @@ const magic = "k8s\x00"
 // maxDepth is how deep messages may be nested.
 const maxDepth = 32
 
-// Object is a decoded object. Its members are values of JSON.
+// Object is a decoded object. Its members have the types that encoding/json can marshal.
 type Object map[string]any
 
-// Is reports whether a value begins as an object of Kubernetes does.
+// Is reports whether a value begins with the magic number of a Kubernetes object.
 func Is(value []byte) bool { return bytes.HasPrefix(value, []byte(magic)) }
 
 // Decode returns the object in a value. Like kubectl, it leaves out metadata.managedFields.
@@ -58,7 +58,7 @@ func Decode(value []byte) (Object, error) {
 	return object, nil
 }
 
-// IsSecret reports whether the object is a Secret, whose data and annotations must not be printed unasked.
+// IsSecret reports whether the object is a Secret, whose data and annotations may be printed only on request.
 func (o Object) IsSecret() bool { return o["kind"] == "Secret" }
 
 // wireField is a field as it is stored.
@@ -69,7 +69,7 @@ type wireField struct {
 	bytes   []byte
 }
 
-// decoder remembers that something could not be decoded.
+// decoder records the last decoding error, so that callers need to check only once, at the end.
 type decoder struct{ err error }
 
 func (d *decoder) fields(data []byte) (all []wireField) {
@@ -97,7 +97,7 @@ func (d *decoder) fields(data []byte) (all []wireField) {
 	return all
 }
 
-// parts returns the fields of a message that repeats none.
+// parts returns the fields of a message by their numbers. Of a repeated field it keeps only the last value.
 func (d *decoder) parts(data []byte) map[protowire.Number]wireField {
 	parts := map[protowire.Number]wireField{}
 	for _, f := range d.fields(data) {
@@ -144,7 +144,7 @@ func (d *decoder) message(data []byte, known message, depth int) map[string]any 
 	return object
 }
 
-// value decodes a value of a type of the schema.
+// value decodes a field. typ is a type code, as explained in the header of schema.txt.
 func (d *decoder) value(w wireField, typ string, depth int) any {
 	switch typ {
 	case "":
@@ -170,7 +170,7 @@ func (d *decoder) value(w wireField, typ string, depth int) any {
 	return d.scalar(d.parts(w.bytes), typ)
 }
 
-// scalar decodes a message that JSON shows in another form.
+// scalar decodes a message that JSON shows as a single value, such as a time or a quantity.
 func (d *decoder) scalar(parts map[protowire.Number]wireField, typ string) (value any) {
 	first, second := int64(parts[1].integer), int64(parts[2].integer)
 	switch {
@@ -202,7 +202,8 @@ func guess(w wireField, depth int) any {
 	if w.numeric {
 		return int64(w.integer)
 	}
-	if utf8.Valid(w.bytes) && !bytes.ContainsFunc(w.bytes, func(r rune) bool { return r < ' ' && r != '\n' && r != '\t' }) {
+	isControl := func(r rune) bool { return r < ' ' && r != '\n' && r != '\t' }
+	if utf8.Valid(w.bytes) && !bytes.ContainsFunc(w.bytes, isControl) {
 		return string(w.bytes)
 	}
 	var d decoder

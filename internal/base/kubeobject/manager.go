@@ -5,17 +5,20 @@ import (
 	"time"
 )
 
-// maxManagerSkew is how far the time in an entry of managedFields may be from that of the write that brought it.
+// maxManagerSkew is how far the timestamp of a managedFields entry may differ from the time of the write. It must allow
+// for the API server's clock, but with a larger value a restored object's old entry could pass for a new one.
 const maxManagerSkew = time.Minute
 
-// managed is an entry of metadata.managedFields without its fields, which also change when another manager takes one over.
+// managed is an entry of metadata.managedFields. It leaves out the set of owned fields, because that also changes when
+// another manager takes a field over.
 type managed struct {
 	manager, operation, subresource string
 	seconds                         int64 // 0 for the subresource scale
 }
 
-// Manager returns the field manager, such as kubectl-edit, that changed an object at a time. It returns "" unless exactly one
-// entry of metadata.managedFields is new and of that time; a value that was restored has only older ones.
+// Manager returns the field manager, such as kubectl-edit, that changed an object from before to after at the given
+// time. It returns "" unless exactly one entry of metadata.managedFields is new and carries that time. A restored value
+// therefore has no manager: its entries are older.
 func Manager(before, after []byte, at time.Time) (manager string) {
 	old := managedFields(before)
 	for _, m := range managedFields(after) {
@@ -41,7 +44,12 @@ func managedFields(value []byte) (all []managed) {
 	for _, f := range d.fields(object[1].bytes) {
 		if f.number == field {
 			p := d.parts(f.bytes)
-			all = append(all, managed{string(p[1].bytes), string(p[2].bytes), string(p[8].bytes), int64(d.parts(p[4].bytes)[1].integer)})
+			all = append(all, managed{
+				manager:     string(p[1].bytes),
+				operation:   string(p[2].bytes),
+				subresource: string(p[8].bytes),
+				seconds:     int64(d.parts(p[4].bytes)[1].integer),
+			})
 		}
 	}
 	return all

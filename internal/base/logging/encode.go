@@ -19,7 +19,8 @@ const (
 	// jsonTime and consoleTime are the formats of timestamps.
 	jsonTime    = "2006-01-02T15:04:05.000000Z0700"
 	consoleTime = "15:04:05.000"
-	// consoleMessageWidth is the width to which messages are padded in console lines, so that the attributes are aligned.
+	// consoleMessageWidth is the width to which messages are padded in console lines, so that the attributes are
+	// aligned.
 	consoleMessageWidth = 44
 )
 

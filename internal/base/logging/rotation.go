@@ -62,7 +62,8 @@ func (f rotatingFile) Write(lines []byte) (int, error) {
 			n = end + 1
 		}
 		m, err := f.Logger.Write(lines[:n])
-		if written += m; err != nil {
+		written += m
+		if err != nil {
 			return written, err
 		}
 		lines = lines[n:]

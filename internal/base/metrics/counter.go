@@ -29,7 +29,9 @@ func (c *Counter) Value() uint64 { return c.n.Load() }
 // hotCounter returns a Counter that is exported under name.
 func (b *builder) hotCounter(name, help string) *Counter {
 	c := new(Counter)
-	register(b, prometheus.NewCounterFunc(prometheus.CounterOpts{Name: name, Help: help}, func() float64 { return float64(c.Value()) }))
+	register(b, prometheus.NewCounterFunc(prometheus.CounterOpts{Name: name, Help: help}, func() float64 {
+		return float64(c.Value())
+	}))
 	return c
 }
 

@@ -1,8 +1,9 @@
-// Package pause detects when the whole process does not run: after SIGSTOP, in a frozen container or virtual machine, or
-// without processor time. Whatever measures a disk or a peer with the clock would blame it for such a pause.
+// Package pause detects when the whole process does not run: after SIGSTOP, in a frozen container or virtual machine,
+// or when it gets no CPU. Code that times a disk or a peer subtracts these pauses, so that it does not blame them on
+// the disk or the peer.
 //
-// Monitor.Run waits for nothing but its timer, so only a pause delays it; another goroutine writes its log. A Monitor remembers
-// maxPauses pauses.
+// Monitor.Run blocks only on its timer, so nothing but a pause can delay it; it logs from another goroutine. A Monitor
+// remembers the last maxPauses pauses.
 package pause
 
 import (
@@ -13,9 +14,10 @@ import (
 )
 
 const (
-	// interval is the time between two signs of life of the process.
+	// interval is the time between two heartbeats of the process. A shorter one detects shorter pauses, but wakes an
+	// idle process more often.
 	interval = 100 * time.Millisecond
-	// minPause is the shortest delay of a sign of life that counts as a pause.
+	// minPause is how late a heartbeat must be to count as a pause.
 	minPause = interval
 	// minLogged is the shortest pause that is logged.
 	minLogged = time.Second
@@ -60,7 +62,8 @@ func (m *Monitor) Run(ctx context.Context) error {
 		}
 		busy <- struct{}{}
 		logging.Go(func() { // the log may be on a disk that does not respond
-			m.log.Warn("this process was paused: requests and connections may have timed out meanwhile, and another member may lead now",
+			m.log.Warn("this process was paused: "+
+				"requests and connections may have timed out meanwhile, and another member may lead now",
 				"took", took.Round(time.Millisecond).String(),
 				"hint", "look for SIGSTOP, a debugger, a frozen container or virtual machine, swapping, or a CPU limit")
 			<-busy
@@ -74,7 +77,7 @@ func (m *Monitor) expect(due time.Time) {
 	m.due = due
 }
 
-// beat records a sign of life and returns the pause that it ends, or 0.
+// beat records a heartbeat and returns the length of the pause that it ends, or 0.
 func (m *Monitor) beat(now time.Time) time.Duration {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -88,7 +91,8 @@ func (m *Monitor) beat(now time.Time) time.Duration {
 	return ended.to.Sub(ended.from)
 }
 
-// overdue returns the pause that Run has not recorded yet, because other goroutines have continued first; else a zero span.
+// overdue returns the pause that Run has not recorded yet, or a zero span. After a pause, other goroutines may resume
+// before Run does.
 func (m *Monitor) overdue(now time.Time) span {
 	if m.due.IsZero() || now.Sub(m.due) < minPause {
 		return span{}
@@ -104,7 +108,7 @@ func (m *Monitor) Total() time.Duration {
 	return m.total + ongoing.to.Sub(ongoing.from)
 }
 
-// During returns for how much of the last d the process was paused.
+// During returns how long the process was paused within the last d.
 func (m *Monitor) During(d time.Duration) time.Duration {
 	if m == nil || d < minPause {
 		return 0
@@ -129,5 +133,5 @@ func (m *Monitor) during(d time.Duration, now time.Time) time.Duration {
 	return min(total, d)
 }
 
-// Without returns d, a duration that ends now, without the pauses in it.
+// Without returns d minus the time that the process was paused within the last d.
 func (m *Monitor) Without(d time.Duration) time.Duration { return d - m.During(d) }

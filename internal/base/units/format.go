@@ -2,7 +2,8 @@ package units
 
 import "fmt"
 
-// FormatSize returns a size with one decimal. Scripts read it in tables, and go-humanize drops the decimal from 10 on.
+// FormatSize returns a size with one decimal place. Scripts read it from tables, so it cannot use go-humanize, which
+// drops the decimal place for numbers of 10 and more.
 func FormatSize(n int64) string {
 	if n < 1024 {
 		return fmt.Sprintf("%d B", n)

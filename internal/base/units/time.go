@@ -9,19 +9,22 @@ import (
 )
 
 var (
-	// timePattern matches a date, hours and minutes, seconds, their fraction, and a zone. A name after an offset adds nothing.
-	timePattern = regexp.MustCompile(`^(\d{4}-\d\d-\d\d)(?:[T ](\d\d?:\d\d)(:\d\d)?([.,]\d+)?)? ?(?:([+-]\d\d(?::?\d\d)?)(?: [A-Z]+| [+-]\d+)?|([A-Z]+))?$`)
+	// timePattern captures the date, hours and minutes, seconds, their fraction, and a zone offset or name. A name that
+	// follows an offset is ignored.
+	timePattern = regexp.MustCompile(`^(\d{4}-\d\d-\d\d)(?:[T ](\d\d?:\d\d)(:\d\d)?([.,]\d+)?)? ?` +
+		`(?:([+-]\d\d(?::?\d\d)?)(?: [A-Z]+| [+-]\d+)?|([A-Z]+))?$`)
 	datePattern = regexp.MustCompile(`^\d\d?[/.]\d\d?[/.]\d{2,4}\b`)
 )
 
-// Time parses a time such as 2026-12-25, '2026-12-25 18:00', 2026-12-25T18:41:29Z or '2026-12-25 18:41:29 UTC', or a duration
-// before now such as 10m or '1w ago'. A time without a zone is in the location of now.
+// Time parses a time such as 2026-12-25, '2026-12-25 18:00', 2026-12-25T18:41:29Z or '2026-12-25 18:41:29 UTC', or a
+// duration before now such as 10m or '1w ago'. A time without a zone is in the location of now.
 func Time(text string, now time.Time) (time.Time, error) {
 	at, _, err := parseTime(text, now)
 	return at, err
 }
 
-// TimeThrough is Time for the state after a change whose time was printed in whole seconds: it returns the end of such a second.
+// TimeThrough is like Time, but a time given in whole seconds means the end of that second. A user who pastes the
+// printed time of a change thus gets the state after that change.
 func TimeThrough(text string, now time.Time) (time.Time, error) {
 	at, wholeSecond, err := parseTime(text, now)
 	if err == nil && wholeSecond {
@@ -51,14 +54,16 @@ func parseTime(text string, now time.Time) (at time.Time, wholeSecond bool, err 
 	}
 	switch offset, name := strings.Replace(m[5], ":", "", 1), m[6]; {
 	case offset != "":
-		at, err = time.Parse("2006-01-02 15:04:05.999999999-0700", wall.Format("2006-01-02 15:04:05.999999999")+(offset + "00")[:5])
+		const layout = "2006-01-02 15:04:05.999999999"
+		at, err = time.Parse(layout+"-0700", wall.Format(layout)+(offset + "00")[:5])
 	case name == "Z", name == "UTC", name == "GMT":
 		at = wall
 	default:
 		at, err = localTime(wall, name, now.Location())
 	}
 	if err != nil {
-		return time.Time{}, false, fmt.Errorf("%q is not a definite time: %w; end it with UTC or an offset such as +01:00", text, err)
+		return time.Time{}, false, fmt.Errorf("%q is not a definite time: %w; "+
+			"end it with UTC or an offset such as +01:00", text, err)
 	}
 	return at, m[3] != "" && m[4] == "", nil
 }
@@ -70,14 +75,17 @@ func timeBefore(text string, now time.Time) (time.Time, error) {
 	case err == nil && text != "0":
 		return now.Add(-age), nil
 	case datePattern.MatchString(text):
-		return time.Time{}, fmt.Errorf("%q is ambiguous, because the order of day and month differs between countries: write YEAR-MONTH-DAY", text)
+		return time.Time{}, fmt.Errorf("%q is ambiguous, because the order of day and month differs "+
+			"between countries: write YEAR-MONTH-DAY", text)
 	case err != nil && termPattern.FindString(text) == text && strings.Trim(text, "0123456789.") != "":
 		return time.Time{}, err // a number with a wrong unit
 	}
-	return time.Time{}, fmt.Errorf("%q is not a time: write it as '2026-12-17 03:12:05', with a time zone as 2026-12-17T03:12:05Z, or before now as 10m or 7d", text)
+	return time.Time{}, fmt.Errorf("%q is not a time: write it as '2026-12-17 03:12:05', "+
+		"with a time zone as 2026-12-17T03:12:05Z, or before now as 10m or 7d", text)
 }
 
-// localTime returns the one instant at which the clocks of a location show wall, under the zone's name if that is not empty.
+// localTime returns the instant at which the clocks of a location show wall. If name is not empty, it must be the
+// zone's abbreviation at that instant. A time that a change of the clocks skips or repeats is an error.
 func localTime(wall time.Time, name string, in *time.Location) (found time.Time, err error) {
 	for _, near := range []time.Duration{-Day, Day} { // the offsets before and after a change of the clocks
 		_, offset := wall.Add(near).In(in).Zone()
@@ -94,7 +102,8 @@ func localTime(wall time.Time, name string, in *time.Location) (found time.Time,
 	case !found.IsZero():
 		return found, nil
 	case name != "":
-		return found, fmt.Errorf("%s is not this machine's zone at that time, and zones share their abbreviations", name)
+		return found, fmt.Errorf("%s is not this machine's zone at that time, and zones share their abbreviations",
+			name)
 	}
 	return found, fmt.Errorf("the clocks skip it in the zone %s", in)
 }

@@ -13,7 +13,7 @@ import (
 	"time"
 )
 
-// Day is 24 hours, whatever the clocks do.
+// Day is always 24 hours, regardless of daylight saving time.
 const Day = 24 * time.Hour
 
 const decimal = `(\d+\.?\d*|\.\d+)`
@@ -37,7 +37,8 @@ func Size(text string) (int64, error) {
 	}
 	if prefix != "" {
 		if suffix == "" {
-			return 0, fmt.Errorf("%q is ambiguous: write %s%sB for powers of 1000, or %[2]s%[3]siB for powers of 1024", text, number, strings.ToUpper(prefix))
+			return 0, fmt.Errorf("%q is ambiguous: write %s%sB for powers of 1000, or %[2]s%[3]siB for powers of 1024",
+				text, number, strings.ToUpper(prefix))
 		}
 		for range strings.Index("kmgtp", prefix) + 1 {
 			unit *= base
@@ -59,8 +60,8 @@ func scale(number string, unit int64) *big.Int {
 	return new(big.Int).Quo(r.Num(), r.Denom())
 }
 
-// Duration parses Go's durations, and also days and weeks: 90s, 1h30m, 7d, 1w. The result is not negative. A number without a
-// unit counts in bare; if that is 0, only the number 0 needs no unit.
+// Duration parses Go's durations, and also days and weeks: 90s, 1h30m, 7d, 1w. The result is never negative. bare is
+// the unit of a number that has none; if bare is 0, every number except 0 needs a unit.
 func Duration(text string, bare time.Duration) (time.Duration, error) {
 	rest, sum := strings.TrimPrefix(strings.TrimSpace(text), "+"), new(big.Int)
 	if strings.HasPrefix(rest, "-") {
@@ -116,7 +117,8 @@ func durationUnit(name string) (time.Duration, error) {
 	return unit, nil
 }
 
-// Count parses a duration for a setting that counts whole units, such as the seconds of a lease. A bare number is that count.
+// Count parses a duration for a setting that counts whole units, such as the seconds of a lease. A bare number is that
+// count.
 func Count(text string, unit time.Duration) (int64, error) {
 	d, err := Duration(text, unit)
 	if err == nil && d%unit != 0 {
@@ -139,10 +141,12 @@ func Revision(text string) (int64, error) {
 // Revisions parses one revision, or the first and the last of several, such as 7-9.
 func Revisions(text string) (first, last int64, err error) {
 	from, to, several := strings.Cut(strings.Replace(text, "–", "-", 1), "-")
-	if first, err = Revision(from); err != nil || !several {
+	first, err = Revision(from)
+	if err != nil || !several {
 		return first, first, err
 	}
-	if last, err = Revision(to); err == nil && last < first {
+	last, err = Revision(to)
+	if err == nil && last < first {
 		err = fmt.Errorf("%q does not begin with the first revision", text)
 	}
 	return first, last, err

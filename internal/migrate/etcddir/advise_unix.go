@@ -13,10 +13,11 @@ import (
 // readInOrder enables the kernel's read-ahead for the database's memory map until the returned function is called.
 // bbolt disables it when it opens a file, which makes every page of a sequential read a disk access of its own.
 func (d *Database) readInOrder() (done func() error, err error) {
-	return func() error { return errors.Join(d.advise(unix.MADV_RANDOM), d.releasePages()) }, d.advise(unix.MADV_NORMAL)
+	done = func() error { return errors.Join(d.advise(unix.MADV_RANDOM), d.releasePages()) }
+	return done, d.advise(unix.MADV_NORMAL)
 }
 
-// releasePages takes the pages of the map out of this process. The next access maps them again.
+// releasePages drops the mapped pages from this process's resident memory. The next access faults them in again.
 func (d *Database) releasePages() error { return d.advise(unix.MADV_DONTNEED) }
 
 func (d *Database) advise(advice int) error {

@@ -11,17 +11,18 @@ import (
 )
 
 const (
-	// appendixMagic begins an appendix: what a backup snapshot of Keelson holds beyond etcd's data. It lies between the last
-	// page of the database and the checksum of the file. To bbolt that is unused space, so it is in no hash of buckets, and an
-	// etcd overwrites it.
+	// appendixMagic begins an appendix, which holds the data of a backup snapshot that etcd has no place for. It lies
+	// between the last page of the database and the checksum of the file. bbolt sees unused space there, so the
+	// appendix does not affect the hash of the buckets, and etcd simply overwrites it.
 	appendixMagic = "keelson appendix"
 	// appendixHeaderBytes is the size of the magic, the content's length and its CRC-32C.
 	appendixHeaderBytes = len(appendixMagic) + 8 + 4
-	// appendixAlignment divides the size of an appendix, so that the file consists of whole pages (bytes).
+	// appendixAlignment is the multiple to which an appendix is padded, so that the file consists of whole pages
+	// (bytes).
 	appendixAlignment = 4096
 )
 
-// EncodeAppendix returns the bytes that follow the database in a backup snapshot with this further content; none if it is empty.
+// EncodeAppendix returns the appendix that holds content, or nil if content is empty.
 func EncodeAppendix(content []byte) []byte {
 	if len(content) == 0 {
 		return nil
@@ -59,7 +60,8 @@ func readAppendix(file io.ReaderAt, at int64) ([]byte, error) {
 		return nil, fmt.Errorf("read the appendix: %w", err)
 	}
 	if size <= 0 || int64(len(content)) != size || crc32.Checksum(content, castagnoli) != sum {
-		return nil, fmt.Errorf("%w: its quotas cannot be read; to go on without them, restore a copy of its first %d bytes with --skip-hash-check", ErrDamaged, at)
+		return nil, fmt.Errorf("%w: its quotas cannot be read; "+
+			"to go on without them, restore a copy of its first %d bytes with --skip-hash-check", ErrDamaged, at)
 	}
 	return content, nil
 }

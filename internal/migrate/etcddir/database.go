@@ -35,7 +35,7 @@ type Database struct {
 	db   *bbolt.DB
 	tx   *bbolt.Tx
 
-	file     *os.File // bbolt's, which closes it
+	file     *os.File // opened for bbolt, which also closes it
 	mappedAt uintptr  // the address of the file's map
 	mapped   int64    // bytes of the database in the map: less than Size if the file is cut short
 	copied   []byte   // values with a Ref that are not in the map

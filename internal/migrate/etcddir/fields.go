@@ -21,7 +21,8 @@ func parseMessage(b []byte) (m message, err error) {
 		}
 		_, _, tag := protowire.ConsumeTag(b)
 		value := b[tag:n]
-		if b, m.last = b[n:], number; number > maxField {
+		b, m.last = b[n:], number
+		if number > maxField {
 			continue
 		}
 		m.has[number] = true

@@ -18,7 +18,7 @@ const maxOmissionNames = 10
 // V2Keys is the Omission.What of the keys that clients wrote through the v2 API.
 const V2Keys = "keys of the v2 API"
 
-// Omission is data of one kind that an etcd has and that this package does not read.
+// Omission describes one kind of data in an etcd that this package does not read.
 type Omission struct {
 	What  string   `json:"what"`
 	Count int      `json:"count"` // 0 if it is not known
@@ -43,7 +43,7 @@ func (o Omission) String() string {
 // Omissions lists the data of an etcd that an import leaves out.
 type Omissions []Omission
 
-// Add adds the named things of one kind, if there are any.
+// Add adds an omission of the kind what. It does nothing if names is empty.
 func (all *Omissions) Add(what string, names []string) {
 	if len(names) > 0 {
 		*all = append(*all, Omission{what, len(names), slices.Clone(names[:min(len(names), maxOmissionNames)])})
@@ -96,7 +96,8 @@ func (d *Dir) Omissions() (Omissions, error) {
 		if _, v2 := ParseV2Request(e.GetData()); v2 || e.GetType() != raftpb.EntryNormal {
 			return nil
 		}
-		if r := new(pb.InternalRaftRequest); proto.Unmarshal(e.GetData(), r) == nil && len(r.ProtoReflect().GetUnknown()) > 0 {
+		r := new(pb.InternalRaftRequest)
+		if proto.Unmarshal(e.GetData(), r) == nil && len(r.ProtoReflect().GetUnknown()) > 0 {
 			unknown = append(unknown, fmt.Sprint("entry ", e.GetIndex()))
 		}
 		return nil
@@ -105,7 +106,7 @@ func (d *Dir) Omissions() (Omissions, error) {
 	return all, err
 }
 
-// below returns the paths below a directory, with root in its place.
+// below returns the paths that begin with dir, with that prefix replaced by root.
 func below(paths []string, dir, root string) (names []string) {
 	for _, path := range paths {
 		if name, ok := strings.CutPrefix(path, dir); ok {

@@ -14,7 +14,7 @@ type residency struct {
 	bytes int64
 }
 
-// add counts a value, and gives the map's pages back to the page cache when there are too many. Values stay valid.
+// add counts a value, and releases the mapped pages once the estimate reaches maxResidentBytes. Values stay valid.
 func (r *residency) add(value []byte) error {
 	offset := r.d.offsetOf(value)
 	gap := offset - r.next

@@ -17,7 +17,7 @@ type V2Request struct {
 	mustExist, mustNotExist bool
 	prevValue               string
 	prevIndex               uint64
-	// When the key expires, and the leader's time in a request v2Sync, in nanoseconds since 1970.
+	// When the key expires, and the leader's time in a v2Sync request. Both are Unix nanoseconds.
 	expiration, time int64
 }
 

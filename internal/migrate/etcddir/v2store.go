@@ -41,12 +41,12 @@ type v2Entry struct {
 	Children   map[string]*v2Entry // nil for a key
 }
 
-// v2Store holds the keys of the v2 store by their paths. It applies requests only as far as that is needed to tell which
-// keys exist; in doubt a key exists.
+// v2Store holds the keys of the v2 store by their paths. It applies requests only as far as needed to tell which keys
+// exist. When in doubt it keeps a key, so that the import reports too much rather than too little.
 type v2Store map[string]v2Entry
 
-// readV2Store returns the paths of the keys in the v2 store, sorted. The store is not in the database: etcd 3.5 builds it
-// from the newest raft snapshot and the log behind that.
+// readV2Store returns the sorted paths of the keys in the v2 store. The store is not in the database: etcd 3.5 rebuilds
+// it from the newest raft snapshot and the log entries after it.
 func (d *Dir) readV2Store() ([]string, error) {
 	store, from := v2Store{}, d.Log.Snapshot.Index
 	for _, s := range slices.Backward(d.Log.snapshots) {
@@ -76,7 +76,9 @@ func (d *Dir) readV2Store() ([]string, error) {
 			}
 		}
 	}
-	maps.DeleteFunc(store, func(_ string, n v2Entry) bool { return !n.ExpireTime.IsZero() && n.ExpireTime.UnixNano() <= now })
+	maps.DeleteFunc(store, func(_ string, n v2Entry) bool {
+		return !n.ExpireTime.IsZero() && n.ExpireTime.UnixNano() <= now
+	})
 	return slices.Sorted(maps.Keys(store)), nil
 }
 
@@ -120,7 +122,9 @@ func (s v2Store) apply(w v2Write) {
 	}
 	switch {
 	case w.Method == http.MethodDelete && w.recursive:
-		maps.DeleteFunc(s, func(other string, _ v2Entry) bool { return other == key || strings.HasPrefix(other, key+"/") })
+		maps.DeleteFunc(s, func(other string, _ v2Entry) bool {
+			return other == key || strings.HasPrefix(other, key+"/")
+		})
 	case w.dir, w.prevValue != "" && w.prevValue != old.Value:
 	case w.Method == http.MethodDelete && w.prevIndex == 0:
 		delete(s, key)

@@ -6,9 +6,10 @@ import (
 	"unsafe"
 )
 
-// Ref names the value of a record until the database is closed. It lets callers sort records without holding their values in memory.
+// Ref locates the value of a record, and is valid until the database is closed. It lets callers sort records without
+// holding their values in memory.
 type Ref struct {
-	offset int64 // in the file, or after its end in Database.copied
+	offset int64 // in the file; offsets past its end refer to Database.copied
 	Len    int
 }
 
@@ -23,7 +24,7 @@ func (d *Database) AppendRef(dst, value []byte) []byte {
 	return binary.LittleEndian.AppendUint32(dst, uint32(len(value)))
 }
 
-// DecodeRef decodes the result of AppendRef. No bytes stand for the empty value.
+// DecodeRef decodes the result of AppendRef. Empty input yields the Ref of the empty value.
 func DecodeRef(encoded []byte) Ref {
 	if len(encoded) == 0 {
 		return Ref{}
@@ -36,8 +37,8 @@ func (d *Database) offsetOf(value []byte) int64 {
 	return int64(uintptr(unsafe.Pointer(unsafe.SliceData(value)))) - int64(d.mappedAt)
 }
 
-// ReadValue reads a value into the start of dst. Several goroutines may call it at once. It reads the file, not its map, in which
-// each page of a value would be a disk access of its own and would stay resident.
+// ReadValue reads a value into the start of dst. It is safe for concurrent use. It reads from the file because, through
+// the memory map, each page of a value would cost a separate disk access and would stay resident.
 func (d *Database) ReadValue(dst []byte, ref Ref) error {
 	if ref.offset >= d.mapped {
 		copy(dst[:ref.Len], d.copied[ref.offset-d.mapped:])

@@ -42,7 +42,7 @@ type Result struct {
 	Marks    []string // the files that mark the source directories as exported
 	// DroppedQuotas are the quotas of the cluster, which etcd does not have.
 	DroppedQuotas []quota.Quota
-	// DroppedReplicas are its read replicas, which the export has as removed members.
+	// DroppedReplicas are the cluster's read replicas, which the export lists as removed members.
 	DroppedReplicas []membership.Member
 }
 
@@ -145,8 +145,8 @@ func (r *Result) build(ctx context.Context, o Options, s *stagingDir, from quoru
 	return r.write(ctx, o, s, m, l.HardState().GetTerm())
 }
 
-// dropReplicas removes the read replicas from the copy, in one more entry. etcd would take them for learners, and does not start with
-// more of those than --max-learners.
+// dropReplicas removes the read replicas from the copy by applying one more entry. etcd would treat them as learners,
+// and it refuses to start with more learners than --max-learners.
 func (r *Result) dropReplicas(m *state.Machine) error {
 	r.DroppedReplicas = slices.DeleteFunc(m.Members().List(), func(x membership.Member) bool { return !x.Replica })
 	if len(r.DroppedReplicas) == 0 {

@@ -16,9 +16,10 @@ import (
 	"github.com/keelson-db/keelson/internal/storage/datadir"
 )
 
-// CheckNotExported returns an error if the data directory is marked as exported: if it has the file datadir.ExportMarker, also in the
-// place of the flat layout. Each line names the target and the time of an export, in the form in which error messages show it.
-// The caller must hold the lock of the directory's state, so that no export can mark it after the check.
+// CheckNotExported returns an error if the data directory is marked as exported, that is, if it has the file
+// datadir.ExportMarker in either the current or the flat layout. Each line of the file names the target and the time of
+// one export, worded as the error message shows it. The caller must hold the lock on the directory's state, so that no
+// export can mark it after the check.
 func CheckNotExported(d datadir.Dir) error {
 	if err := checkMark(d.FS, d.File(datadir.ExportMarker)); err != nil {
 		return err

@@ -61,5 +61,6 @@ func quorumError(a quorumloss.Assessment) error {
 		return fmt.Errorf("%w: the members changed shortly before they were stopped; start the cluster once more, stop it and repeat the export", ErrQuorum)
 	}
 	return fmt.Errorf("%w: the cluster has %d voters; add --data-dir for %d of %s. If their data is lost for good, "+
-		"make one member the only one with \"keelson recover\" first", ErrQuorum, a.Voters, len(a.Unknown)-a.Quorum+1, membership.Labels(a.Unknown))
+		"make one member the only one with \"keelson recover\" first",
+		ErrQuorum, a.Voters, len(a.Unknown)-a.Quorum+1, membership.Labels(a.Unknown))
 }

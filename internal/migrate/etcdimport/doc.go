@@ -14,10 +14,10 @@
 //
 // # Order of writes
 //
-// An import builds the member in a staging directory, which is invalid until the etcd's directory is moved into it: the
-// next start begins again. After that rename, a second one makes the staging directory the member. The import never
-// changes the files of the etcd. While the marker file of a restore (datadir.RestoreMarker) exists, no server starts, and
-// the next restore begins again.
+// An import builds the member in a staging directory. Moving the etcd's directory into it commits the import: if the
+// process dies before that, the next start begins again. A second rename then turns the staging directory into the
+// member. The import never changes the files of the etcd. While the marker file of a restore (datadir.RestoreMarker)
+// exists, no server starts, and the next restore begins again.
 //
 // # Goroutines
 //

@@ -64,8 +64,10 @@ func loadHistory(ctx context.Context, e *storage.Engine, src source, p *Progress
 	return state.ImportedHistory{Rev: max(last, compact), CompactRev: compact, GCRev: mvcc.Rev(src.Finished), Written: link.written}, nil
 }
 
-// loadRecords adds the rows of the sorted records to the loader, and their rows of the revision index to the sorter index.
-func loadRecords(ctx context.Context, to *storage.Loader, src source, records, index *extsort.Sorter, p *Progress) (*indexBuilder, error) {
+// loadRecords adds the sorted records to the loader, and the matching rows of the revision index to the sorter index.
+func loadRecords(
+	ctx context.Context, to *storage.Loader, src source, records, index *extsort.Sorter, p *Progress,
+) (*indexBuilder, error) {
 	link := new(indexBuilder)
 	var reference []byte
 	err := readAhead(func(yield func(key, value []byte) error) error {

@@ -22,8 +22,8 @@ import (
 )
 
 const (
-	// importLevel is the feature level of a cluster that was imported with several members. Later releases must not change it,
-	// because the members of one cluster may be imported by different releases.
+	// importLevel is the feature level of a cluster that was imported with several members. Later releases must not
+	// change it, because the members of one cluster may be imported by different releases.
 	importLevel = 3
 	// Limits for the entries before the state that the log keeps, so that a member that was behind need not
 	// fetch the whole state: their number and their size in bytes.
@@ -97,7 +97,8 @@ func Run(ctx context.Context, o Options) (err error) {
 	return o.finishImport()
 }
 
-// build writes the state and the log to the staging directory and moves the etcd's files there. They are locked meanwhile.
+// build writes the state and the log to the staging directory, and then moves the etcd's files there. It holds their
+// lock throughout.
 func build(ctx context.Context, o Options) (err error) {
 	started, staging := time.Now(), o.Dir().Staging()
 	if err := o.Dir().CheckReplaceable(); err != nil {
@@ -132,9 +133,10 @@ func build(ctx context.Context, o Options) (err error) {
 	}
 	o.Log.Info("importing the data of an etcd", "storage-version", d.StorageVersion, "bytes", d.Size(), "cluster", hex(d.Log.ClusterID),
 		"member", hex(d.Log.NodeID), "index", start.pos.Index, "last-index", d.Log.Last.Index)
-	keys, err := buildState(ctx, o, staging.StateDir(), source{Database: d.Database, alone: start.alone(d.Log), initial: state.InitialState{
+	from := source{Database: d.Database, alone: start.alone(d.Log), initial: state.InitialState{
 		Origin: start.pos, Cluster: d.Log.ClusterID, Local: membership.ID(d.Log.NodeID), Members: start.members,
-	}})
+	}}
+	keys, err := buildState(ctx, o, staging.StateDir(), from)
 	if err != nil {
 		return err
 	}
@@ -211,7 +213,8 @@ func buildLog(ctx context.Context, o Options, d *etcddir.Dir, at state.Position)
 	if err != nil {
 		return err
 	}
-	l, err := raftlog.Create(raftlog.Options{FS: o.FS, Dir: o.Dir().Staging().LogDir(), Logger: o.Log}, raftlog.Origin{ID: o.LogID, Index: from.Index, Term: from.Term})
+	options := raftlog.Options{FS: o.FS, Dir: o.Dir().Staging().LogDir(), Logger: o.Log}
+	l, err := raftlog.Create(options, raftlog.Origin{ID: o.LogID, Index: from.Index, Term: from.Term})
 	if err != nil {
 		return err
 	}

@@ -11,7 +11,8 @@ import (
 	"github.com/keelson-db/keelson/internal/storage"
 )
 
-// level returns the feature level at which the cluster begins. A sole member has no other release to agree with.
+// level returns the feature level at which the cluster begins. A sole member can begin higher, because no other release
+// has to import the same data in the same way.
 func (s source) level() uint32 {
 	switch {
 	case len(s.quotas) > 0: // a release without quotas would accept writes that the other members refuse
@@ -33,7 +34,7 @@ func (s importStart) alone(l *etcddir.Log) bool {
 		!slices.ContainsFunc(l.Changes(), func(c etcddir.Change) bool { return c.Index > s.pos.Index })
 }
 
-// loadLarge adds the rows of the large records. The database has them in the same order.
+// loadLarge adds the rows of the large records. They need no sorting, because the database is also ordered by revision.
 func loadLarge(ctx context.Context, to *storage.Loader, src source, p *Progress) error {
 	return readAhead(func(yield func(key, value []byte) error) error {
 		var key []byte

@@ -24,7 +24,8 @@ import (
 var ErrNotEmpty = errors.New("the directory is not empty")
 
 // restoreMarkerText is the content of datadir.RestoreMarker. While that file exists, everything beside it is invalid.
-const restoreMarkerText = "A restore into this directory was interrupted and its data is incomplete: restore the snapshot again.\n"
+const restoreMarkerText = "A restore into this directory was interrupted and its data is incomplete: " +
+	"restore the snapshot again.\n"
 
 // lostAndFound exists in the root directory of some file systems, which may be the data directory.
 const lostAndFound = "lost+found"
@@ -85,10 +86,12 @@ func Restore(ctx context.Context, o Options, ro RestoreOptions) (r RestoreResult
 		return r, err
 	}
 	o.Progress.finish()
-	return RestoreResult{Revision: int64(keys.Rev), Bytes: d.Size(), Quotas: len(quotas), Took: time.Since(started)}, nil
+	return RestoreResult{
+		Revision: int64(keys.Rev), Bytes: d.Size(), Quotas: len(quotas), Took: time.Since(started),
+	}, nil
 }
 
-// readQuotas returns the quotas of a backup snapshot. One of etcd has none.
+// readQuotas returns the quotas in a backup snapshot. A snapshot written by etcd has none.
 func readQuotas(d *etcddir.Database) ([]quota.Quota, error) {
 	appendix, err := d.Appendix()
 	if err != nil {
@@ -113,7 +116,9 @@ func (o *Options) CreateDataDir(build func() error) (err error) {
 }
 
 // restoreVerified restores a database while it verifies the checksum of its file.
-func (o *Options) restoreVerified(ctx context.Context, s source, sum etcddir.Snapshot, ro RestoreOptions) (keys state.ImportedHistory, err error) {
+func (o *Options) restoreVerified(
+	ctx context.Context, s source, sum etcddir.Snapshot, ro RestoreOptions,
+) (keys state.ImportedHistory, err error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	verified := make(chan error, 1)
@@ -148,7 +153,8 @@ func (o *Options) buildRestored(ctx context.Context, s source, ro RestoreOptions
 	if err != nil {
 		return keys, err
 	}
-	l, err := raftlog.Create(raftlog.Options{FS: o.FS, Dir: o.Dir().LogDir(), Logger: o.Log}, raftlog.Origin{ID: o.LogID, Index: begin.Index, Term: begin.Term})
+	options := raftlog.Options{FS: o.FS, Dir: o.Dir().LogDir(), Logger: o.Log}
+	l, err := raftlog.Create(options, raftlog.Origin{ID: o.LogID, Index: begin.Index, Term: begin.Term})
 	if err != nil {
 		return keys, err
 	}
@@ -169,7 +175,7 @@ func (o *Options) buildRestored(ctx context.Context, s source, ro RestoreOptions
 // beginRestore claims an empty data directory for a restore. The returned function ends the restore: with done it
 // makes the result valid, otherwise it removes everything.
 func (o *Options) beginRestore() (finish func(done bool) error, err error) {
-	// Before makeDirs, which cannot create its directories in every directory that is not empty.
+	// Check before makeDirs, which may fail with a less helpful error in a directory that is not empty.
 	if err := o.CheckEmpty(); err != nil {
 		return nil, err
 	}
@@ -221,7 +227,11 @@ func (o *Options) makeDirs() (made []string, err error) {
 		}
 		made = append(made, dir)
 	}
-	for at, up := d.MemberDir(), o.DataDir; up != at && storage.SyncDir(o.FS, up) == nil; at, up = up, o.FS.PathDir(up) {
+	// Sync the new directories' parents, up to the root or the first one that cannot be synced.
+	for at, up := d.MemberDir(), o.DataDir; up != at; at, up = up, o.FS.PathDir(up) {
+		if storage.SyncDir(o.FS, up) != nil {
+			break
+		}
 	}
 	return made, nil
 }
@@ -244,8 +254,8 @@ func (o *Options) writeRestoreMarker() error {
 	return o.Dir().Create()
 }
 
-// removeUnfinished durably removes the state and the log of a restore that did not finish. Otherwise they could come back
-// after a power failure, when the marker file is gone.
+// removeUnfinished durably removes the state and the log of a restore that did not finish. Otherwise they could come
+// back after a power failure, when the marker file is gone.
 func (o *Options) removeUnfinished() error {
 	d := o.Dir()
 	if err := errors.Join(d.RemoveState(), o.removeLog(d.DefaultLogDir()), o.removeLog(d.LogDir())); err != nil {
@@ -270,8 +280,8 @@ func (o *Options) CheckEmpty() error {
 	return o.checkDirEmpty(d.LogDir())
 }
 
-// checkDirEmpty refuses a directory with files other than lost+found, empty directories for the log, and the files that a crash at the
-// start of a restore leaves: the lock file and the marker file before it got its name.
+// checkDirEmpty refuses a directory with files other than lost+found, empty directories for the log, and the files that
+// a crash at the start of a restore leaves: the lock file and the marker file before it got its name.
 func (o *Options) checkDirEmpty(dir string) error {
 	names, err := o.FS.List(dir)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -292,7 +302,7 @@ func (o *Options) checkDirEmpty(dir string) error {
 	return err
 }
 
-// leadsToLog reports whether a path is a directory for the raft log, or above one.
+// leadsToLog reports whether path is a directory for the raft log, or an ancestor of one.
 func (o *Options) leadsToLog(path string) bool {
 	info, err := o.FS.Stat(path)
 	above := func(dir string) bool { return strings.HasPrefix(dir+"/", path+"/") }

@@ -18,8 +18,8 @@ const (
 	etcdDir = "member"
 )
 
-// flatImportMarker exists in a data directory of the flat layout while an import is not complete. Its second line is the new
-// name for the directory of the etcd's files. As soon as the directory has this name, the import counts.
+// flatImportMarker exists in a data directory of the flat layout while an import is incomplete. Its second line is the
+// new name for the directory of the etcd's files. Renaming the directory to that name commits the import.
 const (
 	flatImportMarker       = "import"
 	flatImportMarkerHeader = "unfinished"
@@ -94,8 +94,8 @@ func (o *Options) resume() error {
 	return o.discardStaging()
 }
 
-// checkNoLog refuses a directory for the raft log that has one already, so that discardStaging removes only what an import has
-// written.
+// checkNoLog returns an error if the log directory already holds a raft log. This guarantees that discardStaging
+// removes only what an import has written.
 func (o *Options) checkNoLog() error {
 	staging := o.Dir().Staging()
 	if there, err := raftlog.Exists(o.FS, staging.LogDir()); err != nil || there {
@@ -105,10 +105,11 @@ func (o *Options) checkNoLog() error {
 	return nil
 }
 
-// discardStaging durably removes what an import has written, which must not have moved the etcd's files.
+// discardStaging durably removes what an import has written. The import must not have moved the etcd's files yet.
 func (o *Options) discardStaging() error {
 	staging := o.Dir().Staging()
-	// If a member of Keelson has replaced the etcd's files meanwhile, a log outside of the staging directory is its log.
+	// If a Keelson member has replaced the etcd's files meanwhile, a log outside the staging directory belongs to that
+	// member and must stay.
 	content, err := o.Dir().Content()
 	if err == nil && content != datadir.Member && content != datadir.Flat {
 		err = o.removeLog(staging.LogDir())
@@ -136,7 +137,7 @@ func (o *Options) removeLog(dir string) error {
 	return errors.Join(err, storage.SyncDir(o.FS, dir))
 }
 
-// moveEtcdFiles moves the etcd's directory into the staging directory. From then on the import counts.
+// moveEtcdFiles moves the etcd's directory into the staging directory, which commits the import.
 func (o *Options) moveEtcdFiles() error {
 	staging := o.Dir().Staging()
 	if err := o.FS.Rename(o.Dir().MemberDir(), staging.File(datadir.ImportedDir)); err != nil {
@@ -145,13 +146,16 @@ func (o *Options) moveEtcdFiles() error {
 	return nil
 }
 
-// finishImport writes the file that keeps an etcd from starting on its moved files, and makes the staging directory the member.
+// finishImport writes the file that keeps an etcd from starting on its moved files, and makes the staging directory the
+// member.
 func (o *Options) finishImport() error {
 	staging, member := o.Dir().Staging(), o.Dir().MemberDir()
 	taken, err := storage.Exists(o.FS, member)
 	if taken {
-		return fmt.Errorf("open the data directory %s: %w: %s, with the data of an import that was interrupted at its last step, and %s. "+
-			"Nothing was changed: move the one that you do not want out of the data directory", o.DataDir, datadir.ErrTwoStates, staging.MemberDir(), member)
+		return fmt.Errorf("open the data directory %s: %w: "+
+			"%s, with the data of an import that was interrupted at its last step, and %s. "+
+			"Nothing was changed: move the one that you do not want out of the data directory",
+			o.DataDir, datadir.ErrTwoStates, staging.MemberDir(), member)
 	}
 	if err == nil {
 		err = errors.Join(storage.SyncDir(o.FS, staging.MemberDir()), storage.SyncDir(o.FS, o.DataDir))
@@ -166,10 +170,14 @@ func (o *Options) finishImport() error {
 		err = storage.SyncDir(o.FS, o.DataDir)
 	}
 	if err != nil {
-		return fmt.Errorf("finish the import of the data of the etcd in %s: %w; the next start continues here", o.DataDir, err)
+		return fmt.Errorf("finish the import of the data of the etcd in %s: %w; the next start continues here",
+			o.DataDir, err)
 	}
-	o.Log.Warn("this data directory is Keelson's now. The files of the etcd are kept unchanged; they do not hold what is written from now on. "+
-		"To go back to etcd, use \"keelson export\". Keep the files of the etcd until you have checked the import and saved a snapshot", "directory", o.Dir().File(datadir.ImportedDir))
+	o.Log.Warn("this data directory is Keelson's now. The files of the etcd are kept unchanged; "+
+		"they do not hold what is written from now on. "+
+		"To go back to etcd, use \"keelson export\". "+
+		"Keep the files of the etcd until you have checked the import and saved a snapshot",
+		"directory", o.Dir().File(datadir.ImportedDir))
 	return nil
 }
 

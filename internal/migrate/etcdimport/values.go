@@ -9,10 +9,12 @@ import (
 )
 
 const (
-	// valueReaders is the number of reads in flight. In the order of their keys, values lie anywhere in the database, and one that is
-	// larger than the page cache would otherwise cost the disk's whole latency for each.
+	// valueReaders is the number of reads in flight. Values are read in key order, so they are scattered across the
+	// database. If it does not fit into the page cache, a single reader would pay the disk's full latency for each
+	// value.
 	valueReaders = 32
-	// windowBytes is the size of the rows whose values are read together.
+	// windowBytes is the total size of the rows whose values are read together. A larger window keeps the readers
+	// busier and takes more memory.
 	windowBytes = 2 << 20
 )
 
@@ -30,7 +32,8 @@ func (w *valueWindow) add(key, encoded []byte) error {
 	b.add(key, nil)
 	b.rows[len(b.rows)-1].value = uint32(ref.Len)
 	b.data = slices.Grow(b.data, ref.Len)[:len(b.data)+ref.Len]
-	if w.refs = append(w.refs, ref); len(b.data) < windowBytes {
+	w.refs = append(w.refs, ref)
+	if len(b.data) < windowBytes {
 		return nil
 	}
 	return w.flush()

@@ -57,7 +57,9 @@ func tables(s *state.View, v Versions) ([]table, error) {
 	if err := errors.Join(alarmsErr, authErr, leasesErr); err != nil {
 		return nil, err
 	}
-	members, removed, alarms := table{name: etcddir.BucketMembers}, table{name: etcddir.BucketMembersRemoved}, table{name: etcddir.BucketAlarm}
+	members := table{name: etcddir.BucketMembers}
+	removed := table{name: etcddir.BucketMembersRemoved}
+	alarms := table{name: etcddir.BucketAlarm}
 	for _, m := range s.Members.List() {
 		m.Replica = false // etcd has only learners
 		members.addJSON(strconv.FormatUint(uint64(m.ID), 16), m)
@@ -69,7 +71,10 @@ func tables(s *state.View, v Versions) ([]table, error) {
 		alarms.add(string(alarms.encode(a)), nil)
 	}
 	users, roles := userAndRoleTables(auth)
-	all := []table{metaTable(s, v), clusterTable(s, v), members, removed, alarms, authTable(auth), users, roles, leaseTable(leases)}
+	all := []table{
+		metaTable(s, v), clusterTable(s, v), members, removed, alarms, authTable(auth), users, roles,
+		leaseTable(leases),
+	}
 	for _, t := range all {
 		if t.err != nil {
 			return nil, fmt.Errorf("encode the bucket %s: %w", t.name, t.err)
@@ -126,7 +131,9 @@ func userAndRoleTables(v *rbac.View) (users, roles table) {
 		r, _ := v.Role(name)
 		role := &authpb.Role{Name: []byte(r.Name)}
 		for _, p := range r.Permissions {
-			role.KeyPermission = append(role.KeyPermission, &authpb.Permission{PermType: state.PermissionType(p), Key: p.Key, RangeEnd: p.End})
+			role.KeyPermission = append(role.KeyPermission, &authpb.Permission{
+				PermType: state.PermissionType(p), Key: p.Key, RangeEnd: p.End,
+			})
 		}
 		roles.add(name, roles.encode(role))
 	}

@@ -21,7 +21,8 @@ const (
 	// directBytes is the size in bytes from which a record is not sorted but looked up: copying it costs more
 	// than the lookup.
 	directBytes = 32 << 10
-	// posBytes is the size of a record's sort key, big-endian: its revision (8) and its position within the revision (4).
+	// posBytes is the size of a record's sort key, big-endian: its revision (8) and its position within the revision
+	// (4).
 	posBytes = 8 + 4
 	// spillPause is the minimum time between two writes of 256 KiB to a run, which limits them to 256 MiB per second.
 	// Faster writes would delay the syncs of the raft log.
@@ -87,7 +88,8 @@ func sortByRevision(ctx context.Context, h *mvcc.HistoryView, s *extsort.Sorter)
 	seen := 0
 	var key []byte
 	err := h.Records(func(at mvcc.Pos, record []byte) error {
-		if seen++; seen%contextCheckInterval == 0 && ctx.Err() != nil {
+		seen++
+		if seen%contextCheckInterval == 0 && ctx.Err() != nil {
 			return context.Cause(ctx)
 		}
 		if !shouldSort(uint64(len(record))) {
@@ -118,7 +120,8 @@ func (m *merger) appendRecord(dst []byte, at mvcc.Pos) (_ []byte, ok bool) {
 			m.err = extsort.ErrCorrupt
 			break
 		}
-		switch pos := (mvcc.Pos{Rev: mvcc.Rev(binary.BigEndian.Uint64(key)), Sub: int32(binary.BigEndian.Uint32(key[8:]))}); {
+		pos := mvcc.Pos{Rev: mvcc.Rev(binary.BigEndian.Uint64(key)), Sub: int32(binary.BigEndian.Uint32(key[8:]))}
+		switch {
 		case at.Less(pos):
 			return dst, false
 		case pos == at:

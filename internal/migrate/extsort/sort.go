@@ -61,7 +61,8 @@ func New(o Options) *Sorter {
 
 // Add adds a row, which it copies.
 func (s *Sorter) Add(key, value []byte) error {
-	if need := len(key) + len(value); len(s.spans) > 0 && (len(s.arena)+need > s.o.MaxBytes || len(s.spans) == s.o.MaxRows) {
+	full := len(s.arena)+len(key)+len(value) > s.o.MaxBytes || len(s.spans) == s.o.MaxRows
+	if full && len(s.spans) > 0 {
 		if err := s.spill(); err != nil {
 			return err
 		}
