@@ -3,14 +3,16 @@
 // An object is created once and never changed. Create either stores the complete object or nothing, and never replaces
 // one, so several members may write to one store. A name is a path of elements without a leading slash.
 //
-// A bucket without If-None-Match and a directory without hard links cannot create a name atomically. There, Create checks the name first,
-// and of two calls at the same moment both may succeed; one of the two complete objects remains. So a name must determine what its object
-// means, and Create is not a lock.
+// A bucket without If-None-Match and a directory without hard links cannot create a name atomically. There, Create
+// checks the name first, so two concurrent calls may both succeed, and one of the two complete objects remains. Callers
+// must therefore not use Create as a lock, and objects of the same name must be interchangeable.
 //
-// Every call has a deadline on its progress, however long it takes as a whole. Time that the caller takes to write or read does not count.
+// A call fails if it stops making progress, but has no limit on its total time. Time that the caller spends writing or
+// reading does not count.
 //
-// A Store is safe for concurrent use. A Directory uses the file system in goroutines that end with the call or its reader, except for at most
-// maxStuck in a file system that does not respond. A Bucket renews its credentials in a goroutine that ends within credentialsTimeout.
+// A Store is safe for concurrent use. A Directory uses the file system in goroutines that end with the call or its
+// reader, except for at most maxStuck in a file system that does not respond. A Bucket renews its credentials in a
+// goroutine that ends within credentialsTimeout.
 package blob
 
 import (
@@ -70,7 +72,8 @@ func Parse(text string, keys *envelope.Keys) (Store, error) { return Options{}.P
 
 // Options are the settings of a store that are not part of its URL. All are optional.
 type Options struct {
-	// StateDir is a directory in which a Directory records the file system that it is on, to notice after a restart that it is not mounted.
+	// StateDir is where a Directory records which file system it is on, so that it notices after a restart if that file
+	// system is not mounted.
 	StateDir string
 	// Transport sends the requests to a bucket, and those for its credentials to STS, SSO and the metadata service.
 	Transport http.RoundTripper

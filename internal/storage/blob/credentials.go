@@ -22,7 +22,8 @@ import (
 const (
 	// credentialsTimeout is how long a source of credentials may take.
 	credentialsTimeout = 30 * time.Second
-	// rereadInterval is the time after which credentials without an expiry are read again, because their file may have changed.
+	// rereadInterval is the time after which credentials without an expiry are read again, because their file may have
+	// changed.
 	rereadInterval = time.Minute
 	// minRenewInterval is the shortest time between two planned renewals.
 	minRenewInterval = 10 * time.Second
@@ -33,8 +34,8 @@ const (
 // errNoCredentials means that no source is configured and the machine has no role. A bucket may need none.
 var errNoCredentials = errors.New("none are configured, and this machine has no role")
 
-// findCredentials searches where AWS's tools do: in the environment, the profile, and the role of the pod, container or machine. The first
-// source that is configured decides; if it fails, no other one is tried.
+// findCredentials looks for credentials where AWS's tools do: in the environment, the profile, and the role of the pod,
+// container or machine. It uses the first source that is configured, and tries no other if that one fails.
 func (o Options) findCredentials(ctx context.Context, region string) (aws.Credentials, error) {
 	if o.AccessKey != "" {
 		return aws.Credentials{AccessKeyID: o.AccessKey, SecretAccessKey: o.SecretKey}, nil
@@ -64,7 +65,8 @@ func (o Options) findCredentials(ctx context.Context, region string) (aws.Creden
 	switch {
 	case err != nil && isLastResort(c.Credentials):
 		return keys, fmt.Errorf("%w (%w)", errNoCredentials, err)
-	case err != nil && strings.Contains(err.Error(), "parse failed of process output"): // the message quotes the output, with the secret
+	case err != nil && strings.Contains(err.Error(), "parse failed of process output"):
+		// The SDK's message quotes the output, which contains the secret.
 		return keys, errors.New("the output of the profile's credential_process is not the JSON that AWS specifies")
 	case err == nil && !keys.HasKeys():
 		return keys, fmt.Errorf("%s has returned empty keys", keys.Source)
@@ -72,14 +74,15 @@ func (o Options) findCredentials(ctx context.Context, region string) (aws.Creden
 	return keys, err
 }
 
-// isLastResort reports whether the SDK asks for the role of the machine, which it does when no other source is configured.
+// isLastResort reports whether the SDK has fallen back to the machine's role, which it does when no other source is
+// configured.
 func isLastResort(provider aws.CredentialsProvider) bool {
 	p, ok := provider.(aws.CredentialProviderSource)
 	return ok && slices.Equal(p.ProviderSources(), []aws.CredentialSource{aws.CredentialSourceIMDS})
 }
 
-// credentialCache holds the credentials of a bucket. It renews them in the background at half of their lifetime, so that requests
-// neither wait for the source nor fail with it while the credentials are valid.
+// credentialCache holds the credentials of a bucket. It renews them in the background halfway through their lifetime,
+// so that a slow or failing source affects no request while they are still valid.
 type credentialCache struct {
 	find    func(context.Context) (aws.Credentials, error)
 	renewal singleflight.Group
@@ -114,7 +117,8 @@ func (c *credentialCache) renew(ctx context.Context) error {
 		return context.Cause(ctx)
 	case r := <-c.startRenewal():
 		if r.Err != nil {
-			return fmt.Errorf("get credentials: %w; set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or check the profile or role", r.Err)
+			return fmt.Errorf("get credentials: %w; set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, "+
+				"or check the profile or role", r.Err)
 		}
 		return nil
 	}
@@ -148,7 +152,8 @@ func (c *credentialCache) current() credentials.Value {
 		return credentials.Value{SignerType: credentials.SignatureAnonymous}
 	}
 	return credentials.Value{
-		AccessKeyID: c.keys.AccessKeyID, SecretAccessKey: c.keys.SecretAccessKey, SessionToken: c.keys.SessionToken, SignerType: credentials.SignatureV4,
+		AccessKeyID: c.keys.AccessKeyID, SecretAccessKey: c.keys.SecretAccessKey, SessionToken: c.keys.SessionToken,
+		SignerType: credentials.SignatureV4,
 	}
 }
 

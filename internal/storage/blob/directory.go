@@ -23,7 +23,8 @@ const (
 	abandonedAge = 24 * time.Hour
 	// fileSystemTimeout is how long a file system may make no progress.
 	fileSystemTimeout = 30 * time.Second
-	// syncBytes is how much of a file is written between two syncs (bytes), so that a slow file system finishes each one in time.
+	// syncBytes is how much of a file is written between two syncs (bytes). Fewer syncs would be faster, but a slow
+	// file system must finish each one within fileSystemTimeout.
 	syncBytes = 16 << 20
 	// stuckPause is how long the file system may take to return after a context has ended.
 	stuckPause = time.Second
@@ -38,7 +39,7 @@ type Directory struct {
 	root    string
 	mount   mountGuard
 	timeout time.Duration // on progress
-	stuck   atomic.Int32  // calls that were left alone and have not returned yet
+	stuck   atomic.Int32  // abandoned calls that have not returned yet
 }
 
 // NewDirectory returns a store in a directory, which the first Create makes if it does not exist.
@@ -57,8 +58,8 @@ func (d *Directory) path(name string) (string, error) {
 	return filepath.Join(d.root, filepath.FromSlash(name)), nil
 }
 
-// use calls f, which uses the file system and reports its progress to the watchdog. The result of f counts only if the file system is
-// mounted before and afterwards.
+// use calls f, which uses the file system and reports its progress to the watchdog. It fails, whatever f returns,
+// unless the file system is mounted both before and after the call.
 func (d *Directory) use(ctx context.Context, f func(context.Context, *watchdog) error) error {
 	ctx, w := watch(ctx, d.timeout)
 	defer w.stop()
@@ -197,7 +198,8 @@ func syncDirectory(dir string) error {
 	if err != nil {
 		return err
 	}
-	if err = f.Sync(); errors.Is(err, syscall.EINVAL) || errors.Is(err, errors.ErrUnsupported) {
+	err = f.Sync()
+	if errors.Is(err, syscall.EINVAL) || errors.Is(err, errors.ErrUnsupported) {
 		err = nil // some network file systems leave directories to their server
 	}
 	return errors.Join(err, f.Close())
@@ -212,7 +214,9 @@ func (d *Directory) Open(ctx context.Context, name string) (io.ReadCloser, error
 	in, out := io.Pipe()
 	opened, ended := make(chan struct{}), make(chan error, 1)
 	go func() {
-		err := d.use(ctx, func(_ context.Context, w *watchdog) error { return copyFile(unwatchedWriter{out, w}, path, opened) })
+		err := d.use(ctx, func(_ context.Context, w *watchdog) error {
+			return copyFile(unwatchedWriter{out, w}, path, opened)
+		})
 		ended <- err
 		if err != nil {
 			err = fmt.Errorf("read %s: %w", name, err)
@@ -259,7 +263,8 @@ func (d *Directory) list(ctx context.Context, w *watchdog, prefix, after string)
 	start := filepath.Join(d.root, filepath.FromSlash(prefix))
 	var left leftovers
 	err = filepath.WalkDir(start, func(path string, e fs.DirEntry, err error) error {
-		if w.kick(); err == nil {
+		w.kick()
+		if err == nil {
 			err = context.Cause(ctx)
 		}
 		if err == nil && !e.IsDir() {
@@ -334,7 +339,8 @@ func (d *Directory) Remove(ctx context.Context, name string) error {
 	if err != nil {
 		return err
 	}
-	if err := d.use(ctx, func(context.Context, *watchdog) error { return os.Remove(path) }); err != nil && !errors.Is(err, fs.ErrNotExist) {
+	err = d.use(ctx, func(context.Context, *watchdog) error { return os.Remove(path) })
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("remove %s: %w", name, err)
 	}
 	return nil

@@ -20,12 +20,12 @@ import (
 
 var errUnmounted = errors.New("the file system of the backup is not mounted")
 
-// mount identifies a mounted file system in a way that survives mounting it again. The zero value is the root file system, which
-// cannot disappear.
+// mount identifies a mounted file system in a way that survives a remount. The zero value is the root file system,
+// which cannot disappear.
 type mount struct{ fsType, point string }
 
-// mountGuard notices that the file system on which a directory was seen is gone. The path then leads to the disk below the mount point,
-// which accepts files as well. A directory that is merely removed is no such case.
+// mountGuard detects that the file system of a directory has been unmounted. Writes would still succeed then, but would
+// land on the disk below the mount point. It does not object to a directory that was merely removed.
 type mountGuard struct {
 	dir    string
 	record string // the file that keeps the mount across restarts; empty if there is none
@@ -35,13 +35,14 @@ type mountGuard struct {
 	loaded, saved bool
 }
 
-// rememberIn makes the guard keep what it has seen in a file of a directory.
+// rememberIn makes the guard store the mount in a file in stateDir, so that it survives a restart.
 func (g *mountGuard) rememberIn(stateDir string) {
 	sum := sha256.Sum256([]byte(g.dir))
 	g.record = filepath.Join(stateDir, fmt.Sprintf("backup-mount-%x", sum[:8]))
 }
 
-// check returns an error if the file system that was seen is not mounted, and otherwise notes the one that has the directory now.
+// check returns an error if the recorded file system is no longer mounted. Otherwise it records the file system that
+// holds the directory now.
 func (g *mountGuard) check() error {
 	dir := datadir.RealPath(g.dir)
 	_, _ = os.Stat(dir + "/.") // makes an automounter mount it
@@ -51,12 +52,14 @@ func (g *mountGuard) check() error {
 	if err := g.load(); err != nil {
 		return err
 	}
-	if g.seen != (mount{}) && !slices.ContainsFunc(table, func(m *mountinfo.Info) bool { return g.seen == mount{m.FSType, m.Mountpoint} }) {
+	isSeen := func(m *mountinfo.Info) bool { return g.seen == mount{m.FSType, m.Mountpoint} }
+	if g.seen != (mount{}) && !slices.ContainsFunc(table, isSeen) {
 		advice := "mount it again"
 		if g.record != "" {
 			advice += fmt.Sprintf(", or, if the backup has moved on purpose, remove %s and restart", g.record)
 		}
-		return errors.Join(fmt.Errorf("%w: %s was on the %s file system at %s; %s", errUnmounted, g.dir, g.seen.fsType, g.seen.point, advice), tableErr)
+		return errors.Join(fmt.Errorf("%w: %s was on the %s file system at %s; %s", errUnmounted, g.dir, g.seen.fsType,
+			g.seen.point, advice), tableErr)
 	}
 	if now := mountOf(dir, table); now != g.seen {
 		g.seen, g.saved = now, false
@@ -78,7 +81,8 @@ func (g *mountGuard) load() error {
 	if err == nil {
 		fsType, point, _ := strings.Cut(strings.TrimSuffix(string(text), "\n"), " ")
 		if !filepath.IsAbs(point) {
-			return fmt.Errorf("%s is damaged: make sure that the file system of %s is mounted, and remove this file", g.record, g.dir)
+			return fmt.Errorf("%s is damaged: make sure that the file system of %s is mounted, and remove this file",
+				g.record, g.dir)
 		}
 		g.seen = mount{fsType, point}
 	}
@@ -86,7 +90,8 @@ func (g *mountGuard) load() error {
 	return nil
 }
 
-// save replaces the record. A file system that also has the record needs none.
+// save replaces the record. A file system that also holds stateDir needs no record, since the record would be unmounted
+// with it.
 func (g *mountGuard) save(table []*mountinfo.Info) error {
 	stateDir := filepath.Dir(g.record)
 	if g.seen == (mount{}) || g.seen == mountOf(datadir.RealPath(stateDir), table) {
@@ -95,10 +100,12 @@ func (g *mountGuard) save(table []*mountinfo.Info) error {
 	return storage.ReplaceFile(vfs.Default, g.record, fmt.Appendln(nil, g.seen.fsType, g.seen.point))
 }
 
-// mountOf returns the mount that has a path without symbolic links. Of several at one point, the last one covers the others.
+// mountOf returns the mount that contains path, which must have no symbolic links. If several share a mount point, the
+// last one hides the others.
 func mountOf(path string, table []*mountinfo.Info) (found mount) {
 	for _, m := range table {
-		if m.Mountpoint != "/" && strings.HasPrefix(path+"/", m.Mountpoint+"/") && len(m.Mountpoint) >= len(found.point) {
+		if m.Mountpoint != "/" && strings.HasPrefix(path+"/", m.Mountpoint+"/") &&
+			len(m.Mountpoint) >= len(found.point) {
 			found = mount{m.FSType, m.Mountpoint}
 		}
 	}

@@ -47,14 +47,16 @@ func newBucket(u *url.URL, o Options) (*Bucket, error) {
 				return nil, fmt.Errorf("%q has anonymous=%q: use true or false", u.Redacted(), values[0])
 			}
 		default:
-			return nil, fmt.Errorf("%q has the unknown parameter %q: use endpoint, region and anonymous", u.Redacted(), name)
+			return nil, fmt.Errorf("%q has the unknown parameter %q: use endpoint, region and anonymous",
+				u.Redacted(), name)
 		}
 	}
 	switch {
 	case b.name == "":
 		return nil, fmt.Errorf("%q does not name a bucket: write s3://BUCKET/PREFIX", u.Redacted())
 	case u.User != nil:
-		return nil, errors.New("a URL with s3:// has no place for keys: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or use the file of AWS's tools")
+		return nil, errors.New("a URL with s3:// has no place for keys: " +
+			"set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or use the file of AWS's tools")
 	}
 	at, err := url.Parse(b.endpoint)
 	if b.endpoint == "" {
@@ -71,7 +73,9 @@ func newBucket(u *url.URL, o Options) (*Bucket, error) {
 	}
 	keys := credentials.NewStaticV4("", "", "")
 	if !anonymous {
-		b.credentials = &credentialCache{find: func(ctx context.Context) (aws.Credentials, error) { return o.findCredentials(ctx, b.region) }}
+		b.credentials = &credentialCache{
+			find: func(ctx context.Context) (aws.Credentials, error) { return o.findCredentials(ctx, b.region) },
+		}
 		keys = credentials.New(b.credentials)
 	}
 	b.client, err = minio.NewCore(at.Host, &minio.Options{
@@ -146,11 +150,12 @@ func (b *Bucket) List(ctx context.Context, prefix, after string) ([]Object, erro
 	return list, nil
 }
 
-// list is List with keys instead of names as arguments. A further attempt continues behind the last object that has arrived.
+// list is like List, but takes keys instead of names. A retry continues after the last object received.
 func (b *Bucket) list(ctx context.Context, prefix, after string) (list []Object, err error) {
 	var tried attempts
 	w, err := b.start(ctx, &tried, func(ctx context.Context) error {
-		for found := range b.client.ListObjectsIter(ctx, b.name, minio.ListObjectsOptions{Prefix: prefix, StartAfter: after, Recursive: true}) {
+		options := minio.ListObjectsOptions{Prefix: prefix, StartAfter: after, Recursive: true}
+		for found := range b.client.ListObjectsIter(ctx, b.name, options) {
 			if found.Err != nil {
 				return found.Err
 			}

@@ -28,7 +28,7 @@ type download struct {
 	watchdog *watchdog
 }
 
-// request requests the object from the offset on.
+// request asks for the rest of the object, starting at d.offset.
 func (d *download) request() error {
 	var o minio.GetObjectOptions
 	if d.offset > 0 {

@@ -12,23 +12,23 @@ import (
 )
 
 const (
-	// firstStallTimeout is how long a request may make no progress before it is sent again. Each repetition may take twice as long, so
-	// that a server that is merely slow gets its time.
+	// firstStallTimeout is how long a request may make no progress before it is sent again. The timeout doubles after
+	// each stall, so that a dead connection is dropped quickly and a slow server still gets enough time.
 	firstStallTimeout = 5 * time.Second
 	// maxStalls is how many attempts of one request may stall (count).
 	maxStalls = 3
-	// maxAttempts is how often a request is sent that conflicts with another one, or whose response breaks off (count). minio-go itself repeats
-	// requests after 5xx and after errors of the connection.
+	// maxAttempts is how many times a request is sent if it conflicts with another one or its response breaks off
+	// (count). minio-go itself retries after 5xx responses and connection errors.
 	maxAttempts = 10
 )
 
-// attempts decides whether a request is sent again. The zero value is that of a new request.
+// attempts counts the failures of a request and decides whether to retry it. The zero value is ready for a new request.
 type attempts struct{ failed, stalled int }
 
-// timeout returns the deadline on the progress of the next attempt.
+// timeout returns how long the next attempt may go without progress.
 func (a *attempts) timeout() time.Duration { return firstStallTimeout << a.stalled }
 
-// again counts a failure and reports whether another attempt follows, at once.
+// again counts a failure and reports whether the caller should retry immediately.
 func (a *attempts) again(err error) bool {
 	a.failed++
 	if errors.Is(err, errStalled) {
@@ -48,7 +48,8 @@ func (b *Bucket) do(ctx context.Context, request func(context.Context) error) er
 	return err
 }
 
-// start is like do, but leaves the context of the successful attempt open for reading the response. The caller stops the watchdog.
+// start is like do, but leaves the context of the successful attempt open for reading the response. The caller stops
+// the watchdog.
 func (b *Bucket) start(ctx context.Context, tried *attempts, request func(context.Context) error) (*watchdog, error) {
 	for {
 		if ctx.Err() != nil {
@@ -81,7 +82,8 @@ func (b *Bucket) start(ctx context.Context, tried *attempts, request func(contex
 	}
 }
 
-// explain returns why an attempt has failed: the reason for the end of its context, or all that the server has said.
+// explain returns why an attempt failed: the cause of its context if that is done, or else the error, with the server's
+// error code if there is one.
 func explain(attempt context.Context, err error) error {
 	if attempt.Err() != nil {
 		return context.Cause(attempt)
@@ -92,7 +94,8 @@ func explain(attempt context.Context, err error) error {
 	return err
 }
 
-// serverError is an error response. Its text has the code, by which providers document their errors.
+// serverError is an error response. Its text includes the error code, because that is what providers' documentation
+// lists.
 type serverError struct{ minio.ErrorResponse }
 
 func (e serverError) Error() string {

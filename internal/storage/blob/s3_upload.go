@@ -15,11 +15,12 @@ import (
 	"github.com/minio/minio-go/v7"
 )
 
-// partBytes is the size of the parts in which a large object is sent (bytes). With at most 10,000 parts, an object has at most 160 GB.
-// It leaves the space that a bytes.Buffer reserves before it reads, so that the buffer of a part does not grow to twice this size.
+// partBytes is the size of the parts in which a large object is sent (bytes). An upload holds one part in memory, and
+// S3 allows 10,000 parts, which limits an object to 160 GB. bytes.MinRead is subtracted because a bytes.Buffer reserves
+// that much before each read, and would otherwise grow to twice the size.
 const partBytes = 16<<20 - bytes.MinRead
 
-// What a Bucket has found out about its server and If-None-Match.
+// The values of Bucket.condition: how the server treats If-None-Match.
 const (
 	conditionUntested int32 = iota
 	conditionHonored
@@ -53,7 +54,8 @@ func (b *Bucket) upload(ctx context.Context, key string, r io.Reader) error {
 	return nil
 }
 
-// put stores an object with one request, once the server is known to honor the condition.
+// put stores a small object. It takes one request once the server is known to honor If-None-Match; until then, and on
+// other servers, it checks the name first.
 func (b *Bucket) put(ctx context.Context, key string, content []byte) error {
 	md5Sum, shaSum := checksums(content)
 	request := func(ctx context.Context, o minio.PutObjectOptions) error {
@@ -69,8 +71,8 @@ func (b *Bucket) put(ctx context.Context, key string, content []byte) error {
 	if err := b.doIfAbsent(ctx, request); err != nil || b.condition.Load() != conditionUntested {
 		return err
 	}
-	// Storing the same bytes again tests the server, and does no harm if it ignores the condition. After another error, the next object
-	// repeats the test.
+	// Storing the same bytes again tests the server, and does no harm if it ignores the condition. After another error,
+	// the next object repeats the test.
 	if err := b.doIfAbsent(ctx, request); err == nil {
 		b.condition.CompareAndSwap(conditionUntested, conditionIgnored)
 	} else if errors.Is(err, ErrExists) {
@@ -80,13 +82,16 @@ func (b *Bucket) put(ctx context.Context, key string, content []byte) error {
 }
 
 // putParts sends the part in the buffer, and then the rest of the object.
-func (b *Bucket) putParts(ctx context.Context, key, id string, part *bytes.Buffer, rest io.Reader) (parts []minio.CompletePart, err error) {
+func (b *Bucket) putParts(
+	ctx context.Context, key, id string, part *bytes.Buffer, rest io.Reader,
+) (parts []minio.CompletePart, err error) {
 	for part.Len() > 0 {
 		o := minio.PutObjectPartOptions{DisableContentSha256: true}
 		o.Md5Base64, o.Sha256Hex = checksums(part.Bytes())
 		var sent minio.ObjectPart
 		if err := b.do(ctx, func(ctx context.Context) (err error) {
-			sent, err = b.client.PutObjectPart(ctx, b.name, key, id, len(parts)+1, bytes.NewReader(part.Bytes()), int64(part.Len()), o)
+			sent, err = b.client.PutObjectPart(ctx, b.name, key, id, len(parts)+1, bytes.NewReader(part.Bytes()),
+				int64(part.Len()), o)
 			return err
 		}); err != nil {
 			return nil, err
@@ -100,8 +105,9 @@ func (b *Bucket) putParts(ctx context.Context, key, id string, part *bytes.Buffe
 	return parts, nil
 }
 
-// complete makes an upload visible. The condition belongs to this request; minio's own PutObject sends it with the first one, where it has
-// no effect. A server may honor it for small objects only, so the name is always checked first.
+// complete makes a multipart upload visible. If-None-Match must be sent with this request; minio's own PutObject sends
+// it with the first one, where it has no effect. A server may honor it for small objects only, so the name is always
+// checked first.
 func (b *Bucket) complete(ctx context.Context, key, id string, parts []minio.CompletePart) error {
 	if err := b.checkAbsent(ctx, key); err != nil {
 		return err
@@ -116,7 +122,7 @@ func (b *Bucket) complete(ctx context.Context, key, id string, parts []minio.Com
 	return err
 }
 
-// abort removes the parts of an upload, also if the context has ended.
+// abort removes the parts of an upload, even if ctx is done.
 func (b *Bucket) abort(ctx context.Context, key, id string) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), firstStallTimeout)
 	defer cancel()
@@ -159,8 +165,8 @@ func (b *Bucket) checkAbsent(ctx context.Context, key string) error {
 	case status == 0 || status >= http.StatusInternalServerError:
 		return err
 	}
-	// The response to HEAD has no body that gives the reason, and S3 answers 403 for a missing object if the policy allows listing only
-	// a prefix. A list has neither problem, but costs more.
+	// A response to HEAD has no body that would give the reason, and S3 answers 403 for a missing object if the policy
+	// allows listing only a prefix. A list has neither problem, but costs more.
 	found, err := b.list(ctx, key, "")
 	if err == nil && len(found) > 0 && b.prefix+found[0].Name == key {
 		return ErrExists
@@ -168,8 +174,8 @@ func (b *Bucket) checkAbsent(ctx context.Context, key string) error {
 	return err
 }
 
-// checksums returns the values of Content-MD5 and X-Amz-Content-Sha256. A bucket with Object Lock requires a checksum, and MD5 is the one
-// that every provider accepts.
+// checksums returns the values of Content-MD5 and X-Amz-Content-Sha256. A bucket with Object Lock requires a checksum,
+// and MD5 is the one that every provider accepts.
 func checksums(content []byte) (md5Base64, sha256Hex string) {
 	m, s := md5.Sum(content), sha256.Sum256(content)
 	return base64.StdEncoding.EncodeToString(m[:]), hex.EncodeToString(s[:])

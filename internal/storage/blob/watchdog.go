@@ -12,8 +12,8 @@ import (
 const (
 	// largeRequestBytes is the size of a request above which the server gets slowResponseTimeout (bytes).
 	largeRequestBytes = 1 << 20
-	// slowResponseTimeout is how long a server may take to respond after a large request, much of which may still be in the buffers of the
-	// network, and to join the parts of an object.
+	// slowResponseTimeout is how long a server may take to respond to a large request, much of which may still be in
+	// network buffers, or to a request that joins the parts of an object.
 	slowResponseTimeout = time.Minute
 )
 
@@ -22,7 +22,7 @@ var (
 	errCut     = errors.New("the response broke off")
 )
 
-// watchdog is a deadline on progress: it cancels a context if kick is not called for a time.
+// watchdog cancels a context if kick is not called within the timeout.
 type watchdog struct {
 	timeout time.Duration
 	timer   *time.Timer
@@ -90,13 +90,15 @@ func (t watchedTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 	w.kick()
 	if r.Body != nil {
 		r = r.Clone(r.Context())
-		r.Body = &requestBody{r.Body, w, r.ContentLength, r.ContentLength > largeRequestBytes || r.Method == http.MethodPost}
+		slow := r.ContentLength > largeRequestBytes || r.Method == http.MethodPost
+		r.Body = &requestBody{r.Body, w, r.ContentLength, slow}
 	}
 	response, err := t.next.RoundTrip(r)
 	if err != nil {
 		return nil, err
 	}
-	if r.Method != http.MethodPost || response.StatusCode != http.StatusOK { // S3 sends 200 first, and then joins the parts
+	// S3 answers a POST with 200 before it joins the parts, so slowResponseTimeout must keep running.
+	if r.Method != http.MethodPost || response.StatusCode != http.StatusOK {
 		w.kick()
 	}
 	response.Body = responseBody{response.Body, w}
@@ -113,7 +115,8 @@ type requestBody struct {
 // Read implements io.Reader.
 func (b *requestBody) Read(p []byte) (int, error) {
 	n, err := b.ReadCloser.Read(p)
-	if b.left -= int64(n); b.slow && b.left <= 0 {
+	b.left -= int64(n)
+	if b.slow && b.left <= 0 {
 		b.watchdog.timer.Reset(slowResponseTimeout)
 	} else if n > 0 {
 		b.watchdog.kick()

@@ -16,12 +16,13 @@ import (
 const (
 	// compactionCategory is the category of the files that Pebble's compactions write.
 	compactionCategory vfs.DiskWriteCategory = "pebble-compaction"
-	// compactionPause is the time between a compaction that found no space and the next one. Pebble would repeat it at once.
+	// compactionPause is the time between a compaction that found no space and the next one. Without it, Pebble would
+	// retry in a tight loop; a longer one delays compactions after space is freed.
 	compactionPause = 2 * time.Second
 )
 
-// ErrDeferred is returned (wrapped) to a compaction of the storage engine that finds no space. Its input is unchanged, and the
-// engine repeats it later.
+// ErrDeferred is returned (wrapped) to a compaction of the storage engine that finds no space. Its input is unchanged,
+// and the engine repeats it later.
 var ErrDeferred = errors.New("the compaction is deferred")
 
 // errGivesWay is returned for a write to a temporary file while space is short.
@@ -55,7 +56,7 @@ func (g *Guard) kindOf(path string, category vfs.DiskWriteCategory) fileKind {
 	return essential
 }
 
-// do calls an operation that needs space.
+// do calls an operation that needs space, and handles a full disk as the kind of file requires.
 func (g *Guard) do(kind fileKind, path string, op func() error) error {
 	err := op()
 	switch {
@@ -90,7 +91,11 @@ func (f guardedFS) open(path string, category vfs.DiskWriteCategory, open func()
 	}
 	// Pebble cannot be closed after a failed write to its MANIFEST.
 	file.givesWay = file.kind == temporary && !strings.HasPrefix(f.PathBase(path), "MANIFEST")
-	if err := f.guard.do(file.kind, path, func() (err error) { file.File, err = open(); return err }); err != nil {
+	err := f.guard.do(file.kind, path, func() (err error) {
+		file.File, err = open()
+		return err
+	})
+	if err != nil {
 		return nil, err
 	}
 	return file, nil
@@ -105,7 +110,9 @@ func (f guardedFS) Create(path string, category vfs.DiskWriteCategory) (vfs.File
 }
 
 // OpenReadWrite implements vfs.FS.
-func (f guardedFS) OpenReadWrite(path string, category vfs.DiskWriteCategory, opts ...vfs.OpenOption) (vfs.File, error) {
+func (f guardedFS) OpenReadWrite(
+	path string, category vfs.DiskWriteCategory, opts ...vfs.OpenOption,
+) (vfs.File, error) {
 	return f.open(path, category, func() (vfs.File, error) { return f.FS.OpenReadWrite(path, category, opts...) })
 }
 
@@ -126,7 +133,10 @@ func (f guardedFS) MkdirAll(dir string, perm os.FileMode) error {
 
 // Lock implements vfs.FS.
 func (f guardedFS) Lock(path string) (lock io.Closer, err error) {
-	err = f.do(path, func() (err error) { lock, err = f.FS.Lock(path); return err })
+	err = f.do(path, func() (err error) {
+		lock, err = f.FS.Lock(path)
+		return err
+	})
 	return lock, err
 }
 
@@ -149,7 +159,8 @@ func (f *guardedFile) WriteAt(p []byte, at int64) (int, error) {
 	return f.write(func(done int) (int, error) { return f.File.WriteAt(p[done:], at+int64(done)) })
 }
 
-// write calls rest, which writes what follows the first done bytes. A write that finds no space may have written a part.
+// write calls rest, which must write everything after the first done bytes. A write that finds no space may be partial,
+// so a retry continues where it stopped.
 func (f *guardedFile) write(rest func(done int) (int, error)) (done int, err error) {
 	if f.givesWay && f.guard.Level() >= Short {
 		return 0, errGivesWay

@@ -16,7 +16,8 @@ import (
 const (
 	// measureInterval is the time between two measurements of the free space.
 	measureInterval = time.Second
-	// measureBytes is how much the member may write before the free space is measured early (bytes).
+	// measureBytes is how much the member may write before the free space is measured early (bytes). It keeps a burst
+	// of writes from filling the disk between two measurements, at the cost of one system call per volume.
 	measureBytes = 1 << 20
 	// retryInterval is the time between two attempts of a write that waits for space.
 	retryInterval = 100 * time.Millisecond
@@ -28,10 +29,11 @@ const (
 // Options are the settings of a Guard.
 type Options struct {
 	FS vfs.FS
-	// StateDir is the directory of the state, and WALDir that of the raft log if it may be on another volume. Each gets a
-	// reserve.
+	// StateDir is the directory of the state, and WALDir that of the raft log if it may be on another volume. Each gets
+	// a reserve.
 	StateDir, WALDir string
-	// Temporary are the prefixes of the paths of files whose loss ends only the work that needs them.
+	// Temporary lists the path prefixes of temporary files. A failed write to one of them fails only the task that
+	// needs the file.
 	Temporary []string
 	Logger    *slog.Logger
 }
@@ -106,8 +108,9 @@ func (g *Guard) Changed() <-chan struct{} {
 	return g.changed.Receive()
 }
 
-// Surplus returns how much may be written to the volume of the state before it is Short (bytes); it is negative if the
-// volume is Short, and below any size of files if it is Full. ok is false if the system does not report the free space.
+// Surplus returns how much may be written to the volume of the state before it becomes Short (bytes). The result is
+// negative if the volume is Short. If it is Full, the result is so low that it stays negative when the size of any
+// files is added. ok is false if the system does not report the free space.
 func (g *Guard) Surplus() (bytes int64, ok bool) {
 	v := g.volumes[0]
 	if v.exhausted.Load() || Level(v.level.Load()) == Full {
@@ -130,7 +133,8 @@ func (g *Guard) Measure() Level {
 	case g.refilling <- struct{}{}:
 		for _, v := range g.volumes {
 			if err := v.refill(); err != nil {
-				g.opts.Logger.Warn("could not reserve disk space: if the disk fills up, this member may not start until some space is freed",
+				g.opts.Logger.Warn("could not reserve disk space: "+
+					"if the disk fills up, this member may not start until some space is freed",
 					"dir", v.dir, "error", err.Error())
 			}
 		}
@@ -149,7 +153,8 @@ func (g *Guard) running() bool {
 	}
 }
 
-// Run measures the free space and keeps the reserves filled until the context is done. Writes that wait for space then fail.
+// Run measures the free space and keeps the reserves filled until the context is done. Writes that wait for space then
+// fail.
 func (g *Guard) Run(ctx context.Context) error {
 	g.started.Store(true)
 	defer close(g.stopped)
@@ -178,26 +183,29 @@ func (g *Guard) logLevel(before, level Level) {
 	log, total := g.opts.Logger.With("dir", v.dir, "free", v.free.Load()), v.total.Load()
 	switch {
 	case level == Full:
-		log.Error("the disk is full: free space or enlarge the volume; this member serves as long as it can, then sends clients "+
-			"to other members or refuses writes, and it continues by itself", "needed", leaveAbove(FullBelow(total))+reserveBytes(total))
+		log.Error("the disk is full: free space or enlarge the volume; "+
+			"this member serves as long as it can, then sends clients "+
+			"to other members or refuses writes, and it continues by itself",
+			"needed", leaveAbove(FullBelow(total))+reserveBytes(total))
 	case before == Full:
 		log.Info("the disk has space again: this member accepts writes")
 	case level == Short:
-		log.Warn("disk space is short: this member shortens its history and removes other optional files; free space or enlarge the volume",
+		log.Warn("disk space is short: this member shortens its history and removes other optional files; "+
+			"free space or enlarge the volume",
 			"needed", leaveAbove(ShortBelow(total)))
 	default:
 		log.Info("disk space is ample again: this member keeps history and other optional files")
 	}
 }
 
-// count records written bytes.
+// count records written bytes, and wakes Run for an early measurement after measureBytes.
 func (g *Guard) count(n int) {
 	if g.written.Add(int64(n)) >= measureBytes {
 		g.wake.Wake()
 	}
 }
 
-// volumeOf returns the volume that has a path.
+// volumeOf returns the volume that contains path.
 func (g *Guard) volumeOf(path string) *volume {
 	if last := g.volumes[len(g.volumes)-1]; path == last.dir || strings.HasPrefix(path, last.dir+"/") {
 		return last
@@ -205,7 +213,8 @@ func (g *Guard) volumeOf(path string) *volume {
 	return g.volumes[0]
 }
 
-// persist repeats an operation on a path that has failed with err, for as long as it finds no space.
+// persist retries op, which has returned err, for as long as it finds no space. It first releases the reserve file by
+// file, and then waits. The last file of the reserve is released only while the member starts.
 func (g *Guard) persist(path string, err error, op func() error) error {
 	if !noSpace(err) {
 		return err
@@ -224,8 +233,10 @@ func (g *Guard) persist(path string, err error, op func() error) error {
 	if !noSpace(err) {
 		return err
 	}
-	if g.waiting.Add(1) == 1 && g.running() {
-		g.opts.Logger.Error("a write waits for disk space, and the reserve is used up: this member stores nothing until space is freed", "error", err.Error())
+	waiting := g.waiting.Add(1)
+	if waiting == 1 && g.running() {
+		g.opts.Logger.Error("a write waits for disk space, and the reserve is used up: "+
+			"this member stores nothing until space is freed", "error", err.Error())
 	}
 	defer g.waiting.Add(-1)
 	g.wake.Wake()

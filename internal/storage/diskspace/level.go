@@ -1,19 +1,19 @@
 package diskspace
 
-// Level says how scarce disk space is.
+// Level describes how scarce disk space is.
 type Level int32
 
 // The levels, in ascending order.
 const (
 	// Ample means that there is enough space, or that the system does not report it.
 	Ample Level = iota
-	// Short means that less than ShortBelow is free: everything optional gives way.
+	// Short means that less than ShortBelow is free. The member removes optional files.
 	Short
 	// Full means that less than FullBelow is free, or that a write has found no space.
 	Full
 )
 
-// The thresholds on large volumes (bytes). On small ones they are a part of the volume.
+// The thresholds on large volumes (bytes). On small volumes, each is a fraction of the size instead.
 const (
 	// MaxShortBytes is the largest result of ShortBelow.
 	MaxShortBytes = 1 << 30
@@ -32,11 +32,11 @@ func FullBelow(total int64) int64 { return min(total/8, maxFullBytes) }
 // reserveBytes returns the size of the reserve on a volume of this size.
 func reserveBytes(total int64) int64 { return min(total/16, maxReserveBytes) }
 
-// leaveAbove returns the free space from which on a level ends that began below threshold. The margin keeps the level from
-// changing with every file that is written or removed.
+// leaveAbove returns the free space at which a volume leaves the level that it entered below threshold. The margin
+// keeps the level from flapping as files are written and removed.
 func leaveAbove(threshold int64) int64 { return threshold + threshold/4 }
 
-// levelOf returns the level of a volume that had the level before.
+// levelOf returns the level of a volume whose previous level was before.
 func levelOf(free, total int64, before Level) Level {
 	short, full := ShortBelow(total), FullBelow(total)
 	switch {

@@ -12,8 +12,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// reserveFiles is the number of files that make up a reserve. They are released one by one, because a program that fills the
-// disk takes whatever becomes free. The first one is kept for the next start.
+// reserveFiles is the number of files that make up a reserve. They are released one by one, because a program that
+// fills the disk takes whatever becomes free. The first one is kept for the next start.
 const reserveFiles = 4
 
 // volume is the file system of one directory, with the reserve in that directory.
@@ -23,8 +23,8 @@ type volume struct {
 
 	free, total atomic.Int64 // as last measured (bytes); total is 0 while it is unknown
 	level       atomic.Int32 // from free and total alone
-	// exhausted is set when a write finds no space, until the reserve is complete again. The free space alone does not
-	// show a user's disk quota, or that no inode is left.
+	// exhausted is set when a write finds no space, and cleared when the reserve is complete again. The free space
+	// alone does not reveal that a user's disk quota or the inodes have run out.
 	exhausted atomic.Bool
 	// reserved is the number of files of the reserve that are known to be allocated.
 	reserved atomic.Int32
@@ -61,8 +61,8 @@ func (v *volume) release(keep int32) bool {
 	return false
 }
 
-// refill allocates the files of the reserve, as far as that does not make the volume Full. Files that exist are allocated
-// again, because a copy of a directory does not keep their space.
+// refill allocates the files of the reserve, as far as that does not make the volume Full. Files that exist are
+// allocated again, because a copy of a directory does not keep their space.
 func (v *volume) refill() error {
 	total := v.total.Load()
 	size := reserveBytes(total) / reserveFiles
@@ -94,16 +94,18 @@ func (v *volume) refill() error {
 	return nil
 }
 
-// allocate makes a file occupy size bytes. Where the system can, the file keeps the length 0, so that copies and archives of
-// the directory do not grow. Otherwise it gets random bytes, which no file system compresses.
+// allocate makes a file occupy size bytes. Where the system can, the file keeps the length 0, so that copies and
+// archives of the directory do not grow. Otherwise it gets random bytes, which no file system compresses.
 func (v *volume) allocate(path string, size int64) error {
 	f, err := v.disk.OpenReadWrite(path, vfs.WriteCategoryUnspecified)
 	if err != nil {
 		return err
 	}
-	if err = f.Preallocate(0, size); errors.Is(err, errors.ErrUnsupported) {
+	err = f.Preallocate(0, size)
+	if errors.Is(err, errors.ErrUnsupported) {
 		var info vfs.FileInfo
-		if info, err = f.Stat(); err == nil && info.Size() < size {
+		info, err = f.Stat()
+		if err == nil && info.Size() < size {
 			_, err = io.CopyN(f, rand.Reader, size)
 		}
 	}

@@ -18,7 +18,8 @@ func bucketURL(endpoint string) string {
 	return "s3://" + BucketName + "?region=" + Region + "&endpoint=" + endpoint
 }
 
-// Listen serves on a loopback port until the test ends, and returns the URL of the bucket for --backup. Clients need AccessKey and SecretKey.
+// Listen serves on a loopback port until the test ends, and returns the URL of the bucket for --backup. Clients need
+// AccessKey and SecretKey.
 func (p *Proxy) Listen(t *testing.T) string {
 	t.Helper()
 	server := httptest.NewUnstartedServer(p)
@@ -28,8 +29,8 @@ func (p *Proxy) Listen(t *testing.T) string {
 	return bucketURL(server.URL)
 }
 
-// Store returns a new client of the bucket that reaches the proxy through pipes, so that it also works in a synctest bubble. It uses no
-// network and no keys from the environment.
+// Store returns a new client of the bucket that reaches the proxy through pipes, so that it also works in a synctest
+// bubble. It uses no network and no keys from the environment.
 func (p *Proxy) Store(t *testing.T) blob.Store {
 	t.Helper()
 	pipes := &pipeListener{conns: make(chan net.Conn), closed: make(chan struct{})}
@@ -43,7 +44,8 @@ func (p *Proxy) Store(t *testing.T) blob.Store {
 		server.CloseClientConnections()
 		server.Close()
 	})
-	s, err := blob.Options{Transport: transport, AccessKey: AccessKey, SecretKey: SecretKey}.Parse(bucketURL("http://127.0.0.1"), nil)
+	options := blob.Options{Transport: transport, AccessKey: AccessKey, SecretKey: SecretKey}
+	s, err := options.Parse(bucketURL("http://127.0.0.1"), nil)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -9,7 +9,7 @@ import (
 	"github.com/keelson-db/keelson/internal/storage/blob"
 )
 
-// Providers returns the habits of providers by a name for a subtest.
+// Providers returns the habits of several providers, keyed by a name for a subtest.
 func Providers() map[string]Habits {
 	return map[string]Habits{
 		"plain":              {},
@@ -20,8 +20,8 @@ func Providers() map[string]Habits {
 	}
 }
 
-// TestFault tests that a client of the proxy stores, lists, reads and removes an object of a size, although the first request of each
-// operation has the fault. The store is empty, and is left so.
+// TestFault tests that a client of the proxy can store, list, read and remove an object of the given size, although the
+// first request of each operation suffers the fault. The store must be empty, and is left empty.
 func TestFault(t *testing.T, p *Proxy, s blob.Store, fault Fault, size int) {
 	failed := map[Operation]bool{}
 	p.Inject(func(r Request) Fault {
@@ -38,7 +38,8 @@ func TestFault(t *testing.T, p *Proxy, s blob.Store, fault Fault, size int) {
 	if err := create(t, s, "a/1", content); err != nil && !(tookEffect && errors.Is(err, blob.ErrExists)) {
 		t.Fatal(err)
 	}
-	if list, err := s.List(t.Context(), "a/", ""); err != nil || len(list) != 1 || list[0] != (blob.Object{Name: "a/1", Size: int64(size)}) {
+	list, err := s.List(t.Context(), "a/", "")
+	if err != nil || len(list) != 1 || list[0] != (blob.Object{Name: "a/1", Size: int64(size)}) {
 		t.Errorf("list: %v, %v", list, err)
 	}
 	if got, err := read(t, s, "a/1"); err != nil || got != content {

@@ -19,8 +19,8 @@ import (
 // pageObjects is the most objects in one response to a list (count).
 const pageObjects = 1000
 
-// MemoryS3 is the part of S3's API that a blob.Bucket uses, for one bucket in memory. It stands behind a Proxy where a real server cannot: in
-// simulated time. It does not check signatures.
+// MemoryS3 implements the part of S3's API that a blob.Bucket uses, for one bucket in memory. It takes the place of a
+// real server behind a Proxy in tests that simulate time. It does not check signatures.
 type MemoryS3 struct {
 	mu      sync.Mutex // guards the following
 	objects map[string][]byte
@@ -44,7 +44,8 @@ func (m *MemoryS3) Uploads() int {
 func (m *MemoryS3) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	body, err := io.ReadAll(r.Body)
 	sum := md5.Sum(body)
-	if want := r.Header.Get("Content-Md5"); err != nil || want != "" && want != base64.StdEncoding.EncodeToString(sum[:]) {
+	want := r.Header.Get("Content-Md5")
+	if err != nil || want != "" && want != base64.StdEncoding.EncodeToString(sum[:]) {
 		refuse(w, http.StatusBadRequest, "BadDigest")
 		return
 	}
@@ -69,7 +70,8 @@ func (m *MemoryS3) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	case BeginUpload:
 		m.lastID++
 		m.uploads[strconv.Itoa(m.lastID)] = map[int][]byte{}
-		_, _ = fmt.Fprintf(w, "<InitiateMultipartUploadResult><UploadId>%d</UploadId></InitiateMultipartUploadResult>", m.lastID)
+		_, _ = fmt.Fprintf(w, "<InitiateMultipartUploadResult><UploadId>%d</UploadId></InitiateMultipartUploadResult>",
+			m.lastID)
 	case PutPart, CompleteUpload, AbortUpload:
 		m.continueUpload(w, r, body)
 	default:
@@ -107,7 +109,8 @@ func (m *MemoryS3) continueUpload(w http.ResponseWriter, r *http.Request, body [
 		}
 		if m.put(w, r, content) {
 			delete(m.uploads, id)
-			_, _ = fmt.Fprintf(w, "<CompleteMultipartUploadResult><Bucket>%s</Bucket></CompleteMultipartUploadResult>", BucketName)
+			_, _ = fmt.Fprintf(w, "<CompleteMultipartUploadResult><Bucket>%s</Bucket></CompleteMultipartUploadResult>",
+				BucketName)
 		}
 	}
 }
@@ -131,7 +134,9 @@ func (m *MemoryS3) list(w http.ResponseWriter, query url.Values) {
 	}
 	slices.SortFunc(page.Contents, func(a, b object) int { return strings.Compare(a.Key, b.Key) })
 	if len(page.Contents) > pageObjects {
-		page.Contents, page.IsTruncated, page.NextContinuationToken = page.Contents[:pageObjects], true, page.Contents[pageObjects-1].Key
+		page.Contents = page.Contents[:pageObjects]
+		page.IsTruncated = true
+		page.NextContinuationToken = page.Contents[pageObjects-1].Key
 	}
 	_ = xml.NewEncoder(w).Encode(page) // the client may have given up
 }

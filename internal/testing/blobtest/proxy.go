@@ -70,8 +70,8 @@ type Habits struct {
 	RequiresChecksums bool // refuses content without a checksum, as a bucket with Object Lock does
 }
 
-// Proxy is an http.Handler that passes requests to an S3 server and injects latency, faults and the habits of providers. It is safe for
-// concurrent use, and its settings apply to the requests that arrive afterwards.
+// Proxy is an http.Handler that passes requests to an S3 server and injects latency, faults and the habits of
+// providers. It is safe for concurrent use, and its settings apply to the requests that arrive afterwards.
 type Proxy struct {
 	server http.Handler
 
@@ -88,10 +88,13 @@ func NewProxy(server http.Handler) *Proxy {
 	return &Proxy{server: server, queued: map[Operation][]Fault{}, counts: map[Operation]int{}}
 }
 
-// Forward returns a handler that sends requests to the S3 server at HOST:PORT. They keep their Host header, which is signed.
+// Forward returns a handler that sends requests to the S3 server at HOST:PORT. They keep their Host header, which is
+// signed.
 func Forward(address string) http.Handler {
 	proxy := httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: address})
-	proxy.ErrorHandler = func(w http.ResponseWriter, _ *http.Request, _ error) { refuse(w, http.StatusBadGateway, "BadGateway") }
+	proxy.ErrorHandler = func(w http.ResponseWriter, _ *http.Request, _ error) {
+		refuse(w, http.StatusBadGateway, "BadGateway")
+	}
 	return proxy
 }
 
@@ -109,7 +112,8 @@ func (p *Proxy) SetHabits(h Habits) {
 	p.habits = h
 }
 
-// Inject makes choose pick the fault of each request; nil ends that. Calls of choose do not overlap, and must not use the proxy.
+// Inject makes choose pick the fault of each request; nil ends that. Calls of choose do not overlap, and must not use
+// the proxy.
 func (p *Proxy) Inject(choose func(Request) Fault) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -241,7 +245,9 @@ func deliver(ctx context.Context, w http.ResponseWriter, response *httptest.Resp
 func classify(r *http.Request) Request {
 	_, key, _ := strings.Cut(strings.TrimPrefix(r.URL.Path, "/"), "/")
 	query := r.URL.Query()
-	byMethod := map[string]Operation{http.MethodPut: Put, http.MethodGet: Get, http.MethodHead: Head, http.MethodDelete: Delete}
+	byMethod := map[string]Operation{
+		http.MethodPut: Put, http.MethodGet: Get, http.MethodHead: Head, http.MethodDelete: Delete,
+	}
 	switch {
 	case query.Has("list-type"):
 		return Request{List, ""}
@@ -250,7 +256,9 @@ func classify(r *http.Request) Request {
 	case query.Has("uploads"):
 		return Request{BeginUpload, key}
 	case query.Has("uploadId"):
-		byMethod = map[string]Operation{http.MethodPut: PutPart, http.MethodPost: CompleteUpload, http.MethodDelete: AbortUpload}
+		byMethod = map[string]Operation{
+			http.MethodPut: PutPart, http.MethodPost: CompleteUpload, http.MethodDelete: AbortUpload,
+		}
 	}
 	if op, ok := byMethod[r.Method]; ok {
 		return Request{op, key}
@@ -261,5 +269,6 @@ func classify(r *http.Request) Request {
 // refuse sends an error of S3's API.
 func refuse(w http.ResponseWriter, status int, code string) {
 	w.WriteHeader(status)
-	_, _ = fmt.Fprintf(w, "<Error><Code>%s</Code><Message>%s</Message></Error>", code, http.StatusText(status)) // the client may have given up
+	// The client may have given up.
+	_, _ = fmt.Fprintf(w, "<Error><Code>%s</Code><Message>%s</Message></Error>", code, http.StatusText(status))
 }

@@ -1,5 +1,5 @@
-// Package blobtest is the conformance suite of blob.Store: what a store guarantees, whatever holds the objects. It also has a
-// Proxy that injects faults in front of an S3 server.
+// Package blobtest is the conformance suite of blob.Store: what a store guarantees, whatever holds the objects. It also
+// has a Proxy that injects faults in front of an S3 server.
 package blobtest
 
 import (

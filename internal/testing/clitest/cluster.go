@@ -53,7 +53,10 @@ func StartFakeCluster(t *testing.T) (*Cluster, string) {
 			pb.RegisterMaintenanceServer(g, member)
 			keelsonpb.RegisterUsageServer(g, member)
 		})
-		f.List = append(f.List, &pb.Member{ID: member.id, Name: name, PeerURLs: []string{"http://" + name + ":2380"}, ClientURLs: []string{"http://" + addr}, IsLearner: i == 2})
+		f.List = append(f.List, &pb.Member{
+			ID: member.id, Name: name, PeerURLs: []string{"http://" + name + ":2380"},
+			ClientURLs: []string{"http://" + addr}, IsLearner: i == 2,
+		})
 	}
 	version.Attach(f.List[2], "0.1.0")
 	return &f.Cluster, strings.TrimPrefix(f.List[0].ClientURLs[0], "http://")
@@ -151,7 +154,8 @@ func (r *fakeMember) Status(ctx context.Context, _ *pb.StatusRequest) (*pb.Statu
 	}
 	return &pb.StatusResponse{
 		Header:  &pb.ResponseHeader{ClusterId: 0xc1, MemberId: r.id, Revision: 7},
-		Version: "3.7.0", Leader: r.cluster.Leader, RaftTerm: 2, RaftIndex: 9, RaftAppliedIndex: 8, IsLearner: r.cluster.List[i].IsLearner,
+		Version: "3.7.0", Leader: r.cluster.Leader, RaftTerm: 2, RaftIndex: 9, RaftAppliedIndex: 8,
+		IsLearner: r.cluster.List[i].IsLearner,
 	}, r.cluster.authorize(ctx)
 }
 

@@ -23,7 +23,8 @@ import (
 func CreateMember(t *testing.T, dir string, id membership.ID, puts int) {
 	t.Helper()
 	fs := vfs.Default
-	l, err := raftlog.Create(raftlog.Options{FS: fs, Dir: filepath.Join(dir, LogDir)}, raftlog.Origin{ID: uint64(id), Index: 1, Term: 1})
+	origin := raftlog.Origin{ID: uint64(id), Index: 1, Term: 1}
+	l, err := raftlog.Create(raftlog.Options{FS: fs, Dir: filepath.Join(dir, LogDir)}, origin)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -33,9 +34,14 @@ func CreateMember(t *testing.T, dir string, id membership.ID, puts int) {
 	}
 	var members []membership.Member
 	for i, name := range []string{"m1", "m2", "m3"} {
-		members = append(members, membership.Member{ID: membership.ID(0xa1 + i*0x11), Name: name, PeerURLs: []string{"http://" + name + ":2380"}})
+		members = append(members, membership.Member{
+			ID: membership.ID(0xa1 + i*0x11), Name: name, PeerURLs: []string{"http://" + name + ":2380"},
+		})
 	}
-	err = state.Create(e, state.InitialState{Origin: state.Position{Index: 1, Term: 1}, LogID: l.ID(), Cluster: 0xc1, Local: id, Members: members, Level: command.Authors})
+	err = state.Create(e, state.InitialState{
+		Origin: state.Position{Index: 1, Term: 1}, LogID: l.ID(), Cluster: 0xc1, Local: id, Members: members,
+		Level: command.Authors,
+	})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -49,11 +55,14 @@ func CreateMember(t *testing.T, dir string, id membership.ID, puts int) {
 				t.Fatal(err)
 			}
 		}
-		data, err := command.AppendEncoded([]byte{command.FormatV1}, command.Command{ID: uint64(i), Op: &pb.PutRequest{Key: []byte{byte(i)}}})
+		put := command.Command{ID: uint64(i), Op: &pb.PutRequest{Key: []byte{byte(i)}}}
+		data, err := command.AppendEncoded([]byte{command.FormatV1}, put)
 		if err != nil {
 			t.Fatal(err)
 		}
-		entry := &raftpb.Entry{Index: new(uint64(i + 2)), Term: new(uint64(2)), Type: raftpb.EntryNormal.Enum(), Data: data}
+		entry := &raftpb.Entry{
+			Index: new(uint64(i + 2)), Term: new(uint64(2)), Type: raftpb.EntryNormal.Enum(), Data: data,
+		}
 		if _, err := l.Append(raftlog.Batch{Entries: []*raftpb.Entry{entry}, Sync: true}); err != nil {
 			t.Fatal(err)
 		}

@@ -17,7 +17,7 @@ func Run(t *testing.T, commands func() []*cobra.Command, line string) (code int,
 	return RunRoot(t, root, line)
 }
 
-// RunRoot runs a command line, which is split at spaces. Standard input is no terminal.
+// RunRoot runs a command line, which is split at spaces. Standard input is not a terminal.
 func RunRoot(t *testing.T, root *cobra.Command, line string) (code int, stdout, stderr string) {
 	t.Helper()
 	var out, errs strings.Builder
@@ -29,8 +29,8 @@ func RunRoot(t *testing.T, root *cobra.Command, line string) (code int, stdout, 
 type Scenario []struct {
 	Line string
 	Code int
-	// Says is a part of standard error if the code is not 0. Otherwise it is all of standard output if it ends with a
-	// line break, which is for output that programs read, or else facts as for CheckFacts, one in each line.
+	// Says is the expected output. If Code is not 0, it is a substring of standard error. If it ends with a line break,
+	// it is the exact standard output, for output that programs read. Otherwise each line is a fact for CheckFacts.
 	Says string
 }
 

@@ -19,10 +19,17 @@ type statusServer struct {
 }
 
 func (*statusServer) Status(context.Context, *pb.StatusRequest) (*pb.StatusResponse, error) {
-	r := &pb.StatusResponse{Header: &pb.ResponseHeader{ClusterId: 0xc1, MemberId: 0xa1, Revision: 8, RaftTerm: 2}, Version: "3.7.3",
-		DbSize: 5 << 20, DbSizeInUse: 1500, Leader: 0xa1, RaftTerm: 2, RaftIndex: 9, RaftAppliedIndex: 9, Errors: []string{"memberID:161 alarm:NOSPACE"}}
+	r := &pb.StatusResponse{
+		Header:  &pb.ResponseHeader{ClusterId: 0xc1, MemberId: 0xa1, Revision: 8, RaftTerm: 2},
+		Version: "3.7.3", DbSize: 5 << 20, DbSizeInUse: 1500,
+		Leader: 0xa1, RaftTerm: 2, RaftIndex: 9, RaftAppliedIndex: 9,
+		Errors: []string{"memberID:161 alarm:NOSPACE"},
+	}
 	version.Attach(r, "0.1.0")
-	keelsonpb.AttachBackups(r, []*keelsonpb.BackupStatus{{Store: "file:///b", LagMs: 300, Writing: true, ProvenMs: 1_800_000_000_000}, {Store: "s3://c", LagMs: 125900, Unproven: "full disk"}})
+	keelsonpb.AttachBackups(r, []*keelsonpb.BackupStatus{
+		{Store: "file:///b", LagMs: 300, Writing: true, ProvenMs: 1_800_000_000_000},
+		{Store: "s3://c", LagMs: 125900, Unproven: "full disk"},
+	})
 	catchup.Attach(r, &catchup.Status{Phase: catchup.Replaying, Left: 40, SecondsLeft: 3})
 	return r, nil
 }

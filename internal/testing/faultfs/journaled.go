@@ -7,8 +7,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// journaled is a file system on which a rename from one directory to another is one change, as on real ones: the next sync of a
-// directory makes it durable in both.
+// journaled is a file system on which a rename between two directories is atomic, as on real file systems: the next
+// sync of any directory makes it durable in both.
 type journaled struct {
 	vfs.FS
 	mu      sync.Mutex

@@ -1,8 +1,8 @@
 // Command mutants plants one deliberate bug at a time into the product and checks that a test detects it.
 //
-// The bugs are in the text files of this directory; docs/internals/testing.md describes how to add one. The source files stay as
-// they are: the Go command compiles each changed file in place of the original. A bug that no test detects is a missing
-// test.
+// The bugs are in the text files of this directory; docs/internals/testing.md describes how to add one. The source
+// files stay as they are: the Go command compiles each changed file in place of the original. A bug that no test
+// detects is a missing test.
 package main
 
 import (

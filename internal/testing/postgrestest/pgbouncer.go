@@ -13,8 +13,8 @@ import (
 	"github.com/keelson-db/keelson/internal/base/ctxtime"
 )
 
-// PgBouncer starts a PgBouncer in front of the server and returns the superuser's URL for it. Settings are lines of pgbouncer.ini,
-// such as "pool_mode = session".
+// PgBouncer starts a PgBouncer in front of the server and returns the superuser's URL for it. Settings are lines of
+// pgbouncer.ini, such as "pool_mode = session".
 func (s *Server) PgBouncer(t testing.TB, settings ...string) string {
 	t.Helper()
 	program, err := exec.LookPath("pgbouncer")
@@ -26,7 +26,8 @@ func (s *Server) PgBouncer(t testing.TB, settings ...string) string {
 	}
 	pooler := newServer(t, nil)
 	users, ini := filepath.Join(pooler.dir, "users"), filepath.Join(pooler.dir, "pgbouncer.ini")
-	config := fmt.Sprintf("[databases]\n* = host=%s port=%s\n[pgbouncer]\nunix_socket_dir = %s\nlisten_port = %s\nauth_type = trust\nauth_file = %s\n",
+	config := fmt.Sprintf("[databases]\n* = host=%s port=%s\n[pgbouncer]\nunix_socket_dir = %s\n"+
+		"listen_port = %s\nauth_type = trust\nauth_file = %s\n",
 		s.dir, s.setting("port"), pooler.dir, defaultPort, users)
 	for _, setting := range settings {
 		config += setting + "\n"

@@ -76,7 +76,8 @@ func missing(t testing.TB, program string) {
 func Start(t testing.TB, settings ...string) *Server {
 	t.Helper()
 	s := newServer(t, settings)
-	s.run(t, "initdb", "-D", s.DataDir(), "-U", superuser, "--auth=trust", "--no-sync", "--no-instructions", "--encoding=UTF8", "--locale=C")
+	s.run(t, "initdb", "-D", s.DataDir(), "-U", superuser, "--auth=trust", "--no-sync", "--no-instructions",
+		"--encoding=UTF8", "--locale=C")
 	s.Start(t)
 	return s
 }
@@ -85,7 +86,8 @@ func Start(t testing.TB, settings ...string) *Server {
 func (s *Server) Standby(t testing.TB, name string, settings ...string) *Server {
 	t.Helper()
 	standby := newServer(t, settings)
-	standby.run(t, "pg_basebackup", "-D", standby.DataDir(), "-d", s.URL("application_name", name), "--checkpoint=fast", "--no-sync", "-R")
+	standby.run(t, "pg_basebackup", "-D", standby.DataDir(), "-d", s.URL("application_name", name), "--checkpoint=fast",
+		"--no-sync", "-R")
 	standby.Start(t)
 	return standby
 }

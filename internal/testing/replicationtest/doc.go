@@ -1,3 +1,3 @@
-// Package replicationtest checks that an implementation of replication.Replica keeps the contract. The tests of packages
-// replica and sqlreplica run it.
+// Package replicationtest checks that an implementation of replication.Replica keeps the contract. The tests of
+// packages replica and sqlreplica run it.
 package replicationtest

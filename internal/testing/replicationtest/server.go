@@ -49,8 +49,8 @@ func (s Server) reads(t *testing.T, key string) bool {
 	return s.has(key)
 }
 
-// awaitLeader returns the server that can act as the leader of a term after the given one, and another server. It looks
-// again only when LeaderChanged says so.
+// awaitLeader returns the server that can act as the leader of a term after the given one, and another server. It
+// checks again only when LeaderChanged fires, so a missed notification fails the test.
 func awaitLeader(t *testing.T, all []Server, after uint64) (leader, other Server) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), waitLimit)

@@ -17,8 +17,8 @@ import (
 // Test is one test of the suite.
 type Test func(t *testing.T, all []Server)
 
-// Run runs the suite. with starts servers that share an empty log, passes them to a test and stops those that still run.
-// There must be enough of them to go on without one.
+// Run runs the suite. The function with must start servers that share an empty log, pass them to the test, and then
+// stop those that still run. It must start enough servers to tolerate the loss of one.
 func Run(t *testing.T, with func(*testing.T, Test)) {
 	t.Helper()
 	for name, test := range map[string]Test{
@@ -34,8 +34,8 @@ func Run(t *testing.T, with func(*testing.T, Test)) {
 	}
 }
 
-// testOneOrder writes through all servers at once. Each write gets a revision of its own, and every server reads it as soon
-// as it is acknowledged.
+// testOneOrder writes through all servers at once. Each write gets a revision of its own, and every server reads it as
+// soon as it is acknowledged.
 func testOneOrder(t *testing.T, all []Server) {
 	const writers, writes = 8, 10
 	awaitLeader(t, all, 0)
@@ -46,7 +46,8 @@ func testOneOrder(t *testing.T, all []Server) {
 			for i := range writes {
 				key, writer := fmt.Sprintf("%d/%d", n, i), all[n%len(all)]
 				result, err := writer.Propose(t.Context(), put(key))
-				if _, taken := revisions.Swap(result.Rev, key); err != nil || result.Err != nil || taken || !writer.has(key) {
+				_, taken := revisions.Swap(result.Rev, key)
+				if err != nil || result.Err != nil || taken || !writer.has(key) {
 					t.Errorf("put %s: %+v, %v; revision taken before: %v", key, result, err, taken)
 				}
 				for _, s := range all {
@@ -60,7 +61,8 @@ func testOneOrder(t *testing.T, all []Server) {
 	group.Wait()
 	for _, s := range all {
 		st, rev := s.Status(), s.Machine.KV().Stats().Rev
-		if rev != 1+writers*writes || st.Applied == 0 || st.Applied > st.Commit || st.Pending != 0 || s.Stalled() != nil {
+		if rev != 1+writers*writes || st.Applied == 0 || st.Applied > st.Commit || st.Pending != 0 ||
+			s.Stalled() != nil {
 			t.Errorf("revision %d, status %+v, stalled: %v", rev, st, s.Stalled())
 		}
 	}
@@ -81,7 +83,7 @@ func testWithoutWaiting(t *testing.T, all []Server) {
 	read.Cancel(context.Canceled)
 }
 
-// testRefusedCommands tells a command that the state refuses from one that is never proposed.
+// testRefusedCommands distinguishes a command that the state machine refuses from one that is never proposed.
 func testRefusedCommands(t *testing.T, all []Server) {
 	awaitLeader(t, all, 0)
 	for _, s := range all {
@@ -110,7 +112,8 @@ func testTermEnds(t *testing.T, all []Server) {
 	if next.Status().ID == first.Status().ID {
 		t.Error("the server that has stepped down leads again")
 	}
-	if _, err := first.ProposeInTerm(t.Context(), term, put("late")); !errors.Is(err, replication.ErrNotLeader) || next.reads(t, "late") {
+	_, err := first.ProposeInTerm(t.Context(), term, put("late"))
+	if !errors.Is(err, replication.ErrNotLeader) || next.reads(t, "late") {
 		t.Errorf("a decision of the former leader: %v", err)
 	}
 }
@@ -132,7 +135,8 @@ func testCancel(t *testing.T, all []Server) {
 	if _, err := s.Propose(t.Context(), put("later")); err != nil {
 		t.Fatal(err)
 	}
-	if never := errors.Is(err, context.Canceled); never && s.has("k") || !never && !errors.Is(err, replication.ErrCanceled) {
+	never := errors.Is(err, context.Canceled)
+	if never && s.has("k") || !never && !errors.Is(err, replication.ErrCanceled) {
 		t.Errorf("a canceled write: %v; it took effect: %v", err, s.has("k"))
 	}
 	if st := s.Status(); st.Pending != 0 {
@@ -140,7 +144,7 @@ func testCancel(t *testing.T, all []Server) {
 	}
 }
 
-// testRefuseQueued sends a waiting reader away. The server goes on afterwards.
+// testRefuseQueued refuses a queued read, and checks that the server keeps working afterwards.
 func testRefuseQueued(t *testing.T, all []Server) {
 	_, s := awaitLeader(t, all, 0)
 	reconnect := s.Disconnect()
@@ -170,7 +174,8 @@ func testStop(t *testing.T, all []Server) {
 	if err := <-read.answers; !errors.Is(err, replication.ErrStopped) {
 		t.Errorf("a waiting read: %v", err)
 	}
-	if _, err := s.Propose(t.Context(), put("late")); !errors.Is(err, replication.ErrStopping) || leader.reads(t, "late") {
+	_, err := s.Propose(t.Context(), put("late"))
+	if !errors.Is(err, replication.ErrStopping) || leader.reads(t, "late") {
 		t.Errorf("a later write: %v", err)
 	}
 	if err := s.LinearizableReadNotify(t.Context()); !errors.Is(err, replication.ErrStopped) {

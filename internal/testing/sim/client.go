@@ -256,7 +256,8 @@ func (c *client) failed(call *call, err error) string {
 		c.sim.count.CutOff++
 	}
 	for _, never := range []error{
-		replication.ErrNotProposed, replication.ErrStopping, replication.ErrTooManyRequests, replication.ErrNotLeader, replication.ErrCutOff,
+		replication.ErrNotProposed, replication.ErrStopping, replication.ErrTooManyRequests, replication.ErrNotLeader,
+		replication.ErrCutOff,
 	} {
 		if errors.Is(err, never) {
 			c.refused(call)

@@ -101,7 +101,9 @@ func (p *process) propose(op command.Op, answered func(*replication.Result, erro
 	op = p.machine.Shrink(op, command.MaxEntryBytes)
 	encoded, err := command.AppendEncoded(nil, command.Command{ID: p.lastID, Op: op})
 	p.member.must(err)
-	proposal := &consensus.Proposal{Proposal: replication.Proposal{ID: p.lastID, Op: op, Encoded: encoded, Waiter: answered}}
+	proposal := &consensus.Proposal{
+		Proposal: replication.Proposal{ID: p.lastID, Op: op, Encoded: encoded, Waiter: answered},
+	}
 	p.submit(proposal)
 	return proposal
 }
@@ -111,7 +113,9 @@ func (p *process) change(c command.MemberChange, answered func(*replication.Resu
 	p.lastID++
 	encoded, err := replication.EncodeConfChange(p.lastID, c)
 	p.member.must(err)
-	p.submit(&consensus.Proposal{Proposal: replication.Proposal{ID: p.lastID, IsChange: true, Encoded: encoded, Waiter: answered}})
+	p.submit(&consensus.Proposal{
+		Proposal: replication.Proposal{ID: p.lastID, IsChange: true, Encoded: encoded, Waiter: answered},
+	})
 }
 
 func (p *process) submit(proposal *consensus.Proposal) {

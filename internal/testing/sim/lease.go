@@ -40,7 +40,11 @@ func (p *process) expireLeases() {
 		encoded, err := command.AppendEncoded(nil, command.Command{ID: p.lastID, Op: c.Op})
 		p.member.must(err)
 		ended := func(_ *replication.Result, err error) { p.leaseCommandEnded(c, err) }
-		p.submit(&consensus.Proposal{Proposal: replication.Proposal{ID: p.lastID, Op: c.Op, Encoded: encoded, RequiredTerm: c.Term, Waiter: ended}})
+		p.submit(&consensus.Proposal{
+			Proposal: replication.Proposal{
+				ID: p.lastID, Op: c.Op, Encoded: encoded, RequiredTerm: c.Term, Waiter: ended,
+			},
+		})
 	}
 	waiting := p.keepalives
 	p.keepalives = nil

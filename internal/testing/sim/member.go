@@ -144,7 +144,8 @@ func (p *process) open() error {
 		return fmt.Errorf("open the state: %w", err)
 	}
 	const large = 18 // bytes; the clients' records have about as many, so that both forms occur
-	machine, err := state.Open(p.engine, mvcc.Options{HistoryEvents: 64, LargeRecordBytes: large, Archive: m.historyPolicy()})
+	options := mvcc.Options{HistoryEvents: 64, LargeRecordBytes: large, Archive: m.historyPolicy()}
+	machine, err := state.Open(p.engine, options)
 	if err != nil {
 		return fmt.Errorf("open the state: %w", err)
 	}

@@ -27,7 +27,8 @@ func (s *Sim) contact() *process {
 	return usable[s.rand.IntN(len(usable))]
 }
 
-// join adds a new machine to the cluster, as a learner that becomes a voter when it has caught up, or as a read replica.
+// join adds a new machine to the cluster, as a learner that becomes a voter when it has caught up, or as a read
+// replica.
 func (s *Sim) join(replica bool) {
 	m := s.addMember()
 	m.replica = replica
@@ -54,7 +55,7 @@ func (s *Sim) addLearner(m *member) {
 	case p.learners() > 0:
 		retry() // etcd allows one learner at a time
 	default:
-		p.change(command.MemberChange{Kind: command.AddLearner, Member: m.id, PeerURLs: m.peerURLs()}, func(*replication.Result, error) {})
+		p.change(command.MemberChange{Kind: command.AddLearner, Member: m.id, PeerURLs: m.peerURLs()}, ignoreResult)
 		retry()
 	}
 }
@@ -164,6 +165,6 @@ func (p *process) askForPromotion() {
 	// etcd's rule: the learner must have nine tenths of the committed log.
 	if leader.view.Progress[p.member.id].Match*10 >= leader.view.Commit*9 {
 		p.sim.count.Changes++
-		leader.change(command.MemberChange{Kind: command.PromoteMember, Member: p.member.id}, func(*replication.Result, error) {})
+		leader.change(command.MemberChange{Kind: command.PromoteMember, Member: p.member.id}, ignoreResult)
 	}
 }

@@ -8,7 +8,8 @@ import (
 	"github.com/keelson-db/keelson/internal/pb/keelsonpb"
 )
 
-// changeQuota sets or removes the quota of all keys or of a prefix within them. The limits are so low that clients reach them.
+// changeQuota sets or removes the quota of all keys or of a prefix within them. The limits are so low that clients
+// reach them.
 func (c *client) changeQuota(call *call) {
 	s := c.sim
 	r := &keelsonpb.SetQuotaRequest{Prefix: c.key()[:1+s.rand.IntN(2)], Remove: s.happens(0.2)}

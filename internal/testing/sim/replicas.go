@@ -11,19 +11,25 @@ import (
 )
 
 const (
-	// replicaSeeds is the length of the runs of seeds without and with read replicas, which alternate.
+	// replicaSeeds is the size of the blocks of seeds that alternate between scenarios without and with read replicas.
 	replicaSeeds = 256
-	// maxReplicas is the number of running read replicas up to which new ones join.
+	// maxReplicas is the largest number of read replicas that run at once.
 	maxReplicas = 3
 )
 
-// addReplicas lets two read replicas join at the start, and a third one at any time. The first two get the names after the
-// founders', so that the faults of the scenario hit them.
+// addReplicas lets two read replicas join at the start, and a third one at any time. The first two get the names after
+// the founders', so that the faults of the scenario hit them.
 func (c *Scenario) addReplicas(r *rand.Rand) {
 	moment := func() time.Duration { return time.Duration(r.Int64N(int64(c.Duration))).Truncate(time.Millisecond) }
 	away := moment()
-	c.Faults = append(c.Faults, Fault{At: time.Second, Verb: "replica"}, Fault{At: time.Second, Verb: "replica"}, Fault{At: moment(), Verb: "replica"},
-		Fault{At: away, For: min(15*time.Second, c.Duration-away), Verb: "isolate", Members: []string{fmt.Sprint("n", c.Nodes+1)}})
+	c.Faults = append(c.Faults,
+		Fault{At: time.Second, Verb: "replica"},
+		Fault{At: time.Second, Verb: "replica"},
+		Fault{At: moment(), Verb: "replica"},
+		Fault{
+			At: away, For: min(15*time.Second, c.Duration-away),
+			Verb: "isolate", Members: []string{fmt.Sprint("n", c.Nodes+1)},
+		})
 	slices.SortStableFunc(c.Faults, func(a, b Fault) int { return cmp.Compare(a.At, b.At) })
 }
 

@@ -58,7 +58,8 @@ func newSetting(r *rand.Rand, c Scenario) setting {
 // String implements fmt.Stringer.
 func (s setting) String() string {
 	return fmt.Sprintf("%d members, election timeout %v, lease reads %v; latency %v to %v, lost %v, duplicated %v, reordered %v; "+
-		"old release %v; clock drift %d ppm; segments of %d bytes, %d entries kept; %d clients with a pause of %v, %d keys, quotas %v",
+		"old release %v; clock drift %d ppm; segments of %d bytes, %d entries kept; "+
+		"%d clients with a pause of %v, %d keys, quotas %v",
 		s.nodes, s.election, s.leaseReads, s.minLatency, s.maxLatency, s.lost, s.duplicated, s.reordered,
 		s.oldRelease, s.drift, s.segmentBytes, s.keepEntries, s.clients, s.pause, s.keys, s.quotas)
 }

@@ -34,7 +34,7 @@ type Count struct {
 	Events, Messages                                 int
 	Writes, Reads, Unknown, Refused                  int // of clients, by their outcome
 	OverQuota                                        int // writes for which a prefix had no room
-	OnReplicas, CutOff                               int // responses of read replicas; writes that they refused for lack of a leader
+	OnReplicas, CutOff                               int // responses of read replicas; their ErrCutOff refusals
 	Elections, Restarts, Snapshots, Changes          int
 	Faults, LostMessages, DuplicateMessages          int
 	FailedWrites, LostSectors, FlippedBits, SlowDisk int

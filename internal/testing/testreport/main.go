@@ -2,9 +2,9 @@
 //
 //	testreport DIR... -- ARGUMENTS OF GO TEST
 //
-// It prints a line for each package and the output of what fails. It ends with the skipped tests and their reasons, the failed ones,
-// and the totals. Unlike go test, it does not call a package "ok" in which no test has passed, and it fails if no test ran at all.
-// It starts no goroutine.
+// It prints a line for each package and the output of what fails. It ends with the skipped tests and their reasons, the
+// failed ones, and the totals. Unlike go test, it does not call a package "ok" in which no test has passed, and it
+// fails if no test ran at all. It starts no goroutine.
 package main
 
 import (

@@ -37,7 +37,8 @@ func newReport(out io.Writer) *report { return &report{out: out, running: map[st
 
 // read handles all events of a stream.
 func (r *report) read(events io.Reader) error {
-	for d := json.NewDecoder(events); ; {
+	d := json.NewDecoder(events)
+	for {
 		var e event
 		if err := d.Decode(&e); errors.Is(err, io.EOF) {
 			return nil
@@ -110,7 +111,8 @@ func (r *report) endSuite(name string, s *suite, e event) {
 	case s.passed == 0:
 		verdict = "NOT RUN"
 	}
-	fmt.Fprintf(r.out, "%-8s%s  %s, %d passed, %d failed, %d skipped\n", verdict, name, took, s.passed, s.failed, s.skipped)
+	fmt.Fprintf(r.out, "%-8s%s  %s, %d passed, %d failed, %d skipped\n",
+		verdict, name, took, s.passed, s.failed, s.skipped)
 }
 
 // finish prints the summary, and returns an error unless tests have run and none has failed.

@@ -8,7 +8,7 @@ import (
 	"github.com/keelson-db/keelson/internal/state/quota"
 )
 
-// applyWithQuotas executes a command, and takes it back if it has overfilled a prefix.
+// applyWithQuotas executes a command, and undoes it if it takes a prefix over its quota.
 func (m *model) applyWithQuotas(op command.Op) (string, error) {
 	rev := m.rev
 	text, err := m.apply(op)

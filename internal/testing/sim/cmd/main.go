@@ -43,7 +43,8 @@ func main() {
 	flag.DurationVar(&o.duration, "duration", 2*time.Minute, "simulated time of each seed")
 	flag.StringVar(&o.results, "results", "", "file with the sum of all results; the next call continues after its last seed")
 	flag.StringVar(&o.scenario, "scenario", "", "file with a scenario whose trace is printed")
-	flag.StringVar(&o.scenarios, "scenarios", "internal/testing/sim/testdata", "directory for the scenarios of failing seeds")
+	flag.StringVar(&o.scenarios, "scenarios", "internal/testing/sim/testdata",
+		"directory for the scenarios of failing seeds")
 	flag.BoolVar(&o.verbose, "v", false, "print a line for each seed")
 	flag.Parse()
 	debug.SetGCPercent(gcPercent)
