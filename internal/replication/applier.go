@@ -77,7 +77,8 @@ func newOutcomes(m *metrics.Set) (a outcomes) {
 		command.RaiseAlarm: "Alarm", command.SetDowngrade: "DowngradeInfoSet",
 		command.AnnounceMember: "ClusterMemberAttrSet", command.UpdateMember: "ClusterMemberUpdate", command.SetLevel: "ClusterVersionSet",
 		command.MarkDigest: "DigestMark", command.ReportDigest: "DigestReport", command.RenewLease: "LeaseRenew",
-		command.PurgeHistory: "Purge", command.ReportPurge: "PurgeReport", command.SetQuota: "QuotaSet", command.CountQuota: "QuotaCount",
+		command.PurgeHistory: "Purge", command.ReportPurge: "PurgeReport", command.SetQuota: "QuotaSet",
+		command.CountQuota:  "QuotaCount",
 		command.DeltaUpdate: "Txn",
 	} {
 		a[kind] = m.Server.ApplyOutcomes(name)

@@ -20,7 +20,7 @@ type Machine interface {
 	Begin()
 	// SetTime sets the time of the commands that follow, in milliseconds since 1970; 0 if it is not known.
 	SetTime(at int64)
-	// SetAnswered says whether the responses of the commands that follow are wanted.
+	// SetAnswered says whether a client is waiting for the responses of the commands that follow.
 	SetAnswered(answered bool)
 	Apply(op command.Op) (state.Result, error)
 	ApplyMemberChange(c command.MemberChange) (state.Result, error)
@@ -47,9 +47,9 @@ type AppliedChange struct {
 	ConfState *raftpb.ConfState
 }
 
-// Apply applies entries to the state machine and makes their changes visible: together, unless their deltas expand to more than
-// MaxApplyBytes. own holds the proposals in them whose
-// results are wanted, in the order of the entries. An error is final: the state can no longer follow the log.
+// Apply applies entries to the state machine and makes their changes visible. It commits them as one group, unless
+// their deltas could expand to more than MaxApplyBytes. own lists, in log order, the proposals among the entries whose
+// results are wanted. An error is final: the state can no longer follow the log.
 func Apply(m Machine, entries []*raftpb.Entry, own []*Proposal) (Applied, error) {
 	m.Begin()
 	r := applyRun{Applied: Applied{Results: make([]Result, 0, len(own))}, machine: m, own: own}
@@ -78,7 +78,7 @@ type applyRun struct {
 	Applied
 	machine Machine
 	own     []*Proposal // those that are not applied yet
-	// expanded is the most bytes that the deltas since the last commit can stand for.
+	// expanded is an upper bound on the size of the values that the deltas since the last commit expand to (bytes).
 	expanded int
 }
 
@@ -99,7 +99,8 @@ func (r *applyRun) applyEntry(e *raftpb.Entry) error {
 	case raftpb.EntryConfChange:
 		return r.applyChange(e)
 	}
-	return fmt.Errorf("%s: this release cannot change several members at once: a newer release of Keelson wrote the log; start that release instead", e.GetType())
+	return fmt.Errorf("%s: this release cannot change several members at once: "+
+		"a newer release of Keelson wrote the log; start that release instead", e.GetType())
 }
 
 func (r *applyRun) applyCommand(c command.Encoded) error {

@@ -25,7 +25,9 @@ func EncodeConfChange(id uint64, c command.MemberChange) ([]byte, error) {
 	case command.RemoveMember:
 		kind = raftpb.ConfChangeRemoveNode
 	}
-	data, err := proto.Marshal(&raftpb.ConfChange{Type: kind.Enum(), NodeId: new(c.Member), Context: command.AppendChange(nil, id, c)})
+	data, err := proto.Marshal(&raftpb.ConfChange{
+		Type: kind.Enum(), NodeId: new(c.Member), Context: command.AppendChange(nil, id, c),
+	})
 	if err != nil {
 		return nil, fmt.Errorf("encode a membership change: %w", err)
 	}

@@ -26,7 +26,8 @@ var (
 	// ErrCutOff means that this member is a read replica that reaches no leader. Reads end with it, too.
 	ErrCutOff = errors.New("this read replica is cut off from the leader")
 	// ErrLevelTooLow means that the release of at least one member does not support the command yet.
-	ErrLevelTooLow = errors.New("not every member runs a release that supports this request yet: finish the upgrade of the cluster and try again")
+	ErrLevelTooLow = errors.New("not every member runs a release that supports this request yet: " +
+		"finish the upgrade of the cluster and try again")
 )
 
 // ErrRemoved means that the member was removed from the member list and has to stop for good. The text is etcd's.

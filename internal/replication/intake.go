@@ -15,8 +15,8 @@ const (
 	MaxPending = 50_000
 	// MaxPendingBytes bounds the encoded proposals that wait for their result, in bytes.
 	MaxPendingBytes = 128 << 20
-	// framingBytes is more than a command needs besides keys and values. A request this close to its limit is encoded whole, so
-	// that the limit applies to what the client sent.
+	// framingBytes is an upper bound on what a command needs besides its keys and values. A request this close to the
+	// size limit is not shrunk to a delta, so that the limit applies to what the client sent.
 	framingBytes = 4 << 10
 )
 
@@ -28,7 +28,7 @@ type Proposal struct {
 	Op       command.Op // what Encoded holds, so that it need not be decoded again; nil for a membership change
 	Encoded  []byte     // written by command.AppendEncoded or, for a membership change, EncodeConfChange
 	IsChange bool       // a membership change
-	// RequiredTerm is the only term in which it may be proposed, by this member as the leader; 0 for any term and leader.
+	// RequiredTerm, unless it is 0, allows the proposal only while this member is the leader of that term.
 	RequiredTerm uint64
 	QueuedAt     time.Time
 	Waiter       any // for the caller's use

@@ -61,7 +61,8 @@ func (h head) compare(id uint64, after Position, stored *Position) error {
 	case after.Index == 0:
 		return nil
 	case stored == nil:
-		return fmt.Errorf("the table log has no entry %d, but %d to %d: keep a copy of the database, and restore it from a backup", after.Index, h.first, h.last)
+		return fmt.Errorf("the table log has no entry %d, but %d to %d: "+
+			"keep a copy of the database, and restore it from a backup", after.Index, h.first, h.last)
 	case after.Term != 0 && after.Term != stored.Term,
 		(after.Writer != 0 || after.Sequence != 0) && (after.Writer != stored.Writer || after.Sequence != stored.Sequence):
 		return fmt.Errorf("%w (entry %d is another one)", ErrDiverged, after.Index)

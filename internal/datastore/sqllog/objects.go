@@ -28,7 +28,7 @@ var errAbandoned = errors.New("the object was not complete within a day, and was
 
 // objectTables are the tables object and object_chunk. All methods may be repeated after an error.
 type objectTables interface {
-	// exec runs a statement that sends about so many bytes, and returns how many rows it has changed.
+	// exec runs a statement and returns how many rows it changed. bytes is roughly how much the statement sends.
 	exec(ctx context.Context, bytes int, sql string, args ...any) (changed int64, err error)
 	// createObject inserts an object without a name, which readers do not see.
 	createObject(ctx context.Context, id int64) error
@@ -45,7 +45,7 @@ type objectTables interface {
 type objects struct {
 	tables objectTables
 	url    string
-	staged *[]stagedObject // if it is not nil, new objects are added to it and get no name yet
+	staged *[]stagedObject // if not nil, new objects are added to it and are not named yet
 }
 
 // String implements blob.Store.
@@ -95,7 +95,8 @@ func (o objects) complete(ctx context.Context, s stagedObject) error {
 		return nil
 	}
 	err := checkKept(o.tables.exec(ctx, 0, nameSQL, s.name, s.size, s.id))
-	if answer, ok := errors.AsType[*pgconn.PgError](err); ok && answer.Code == uniqueViolation || errors.Is(err, sqlite3.CONSTRAINT_UNIQUE) {
+	answer, ok := errors.AsType[*pgconn.PgError](err)
+	if ok && answer.Code == uniqueViolation || errors.Is(err, sqlite3.CONSTRAINT_UNIQUE) {
 		return blob.ErrExists
 	}
 	return err
@@ -114,7 +115,8 @@ func checkKept(changed int64, err error) error {
 func (o objects) discard(ctx context.Context, id int64) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), discardTimeout)
 	defer cancel()
-	_, _ = o.tables.exec(ctx, 0, "UPDATE object SET created = 0 WHERE id = $1 AND name IS NULL", id) // the first error is reported
+	// The caller reports the error that led here.
+	_, _ = o.tables.exec(ctx, 0, "UPDATE object SET created = 0 WHERE id = $1 AND name IS NULL", id)
 }
 
 // objectWriter stores what is written to it as the chunks of an object.

@@ -27,7 +27,7 @@ const (
 	notifyInterval = 5 * time.Millisecond
 	// uniqueViolation is PostgreSQL's code for a second row with the same key.
 	uniqueViolation = "23505"
-	// protocolViolation is the code of all errors of PgBouncer.
+	// protocolViolation is the code that PgBouncer uses for all its errors.
 	protocolViolation = "08P01"
 )
 
@@ -54,13 +54,17 @@ func openPostgres(ctx context.Context, text string, logger *slog.Logger) (Log, e
 		return nil, err
 	}
 	l := &postgresLog{logState: newLogState(withoutPassword(text)), schema: schema, changed: notify.NewWakeup()}
-	l.db = &postgresDatabase{url: text, config: config, schema: schema, warnings: postgresWarnings{logger: logger}, timeout: statementTimeout, report: func(err error) {
+	report := func(err error) {
 		if err != nil {
 			logger.Warn("the database does not answer: requests wait until it does", "database", l.url, "error", err)
 		} else {
 			logger.Info("the database answers again", "database", l.url)
 		}
-	}}
+	}
+	l.db = &postgresDatabase{
+		url: text, config: config, schema: schema, warnings: postgresWarnings{logger: logger},
+		timeout: statementTimeout, report: report,
+	}
 	for _, c := range []**postgresConn{&l.appends, &l.questions, &l.reads, &l.background, &l.listener} {
 		*c = l.db.newConn()
 	}
@@ -95,7 +99,10 @@ func (l *postgresLog) open(ctx context.Context, logger *slog.Logger) error {
 		return err
 	}
 	l.channel = fmt.Sprintf("keelson_%x", l.id)
-	if err := l.appends.do(ctx, 0, func(ctx context.Context, conn *pgx.Conn) error { return l.addPrimaryKeys(ctx, conn, logger) }); err != nil {
+	err = l.appends.do(ctx, 0, func(ctx context.Context, conn *pgx.Conn) error {
+		return l.addPrimaryKeys(ctx, conn, logger)
+	})
+	if err != nil {
 		return err
 	}
 	return l.appends.do(ctx, 0, func(ctx context.Context, conn *pgx.Conn) error { return warnOfSettings(ctx, conn, logger) })
@@ -182,14 +189,16 @@ func (l *postgresLog) find(ctx context.Context, conn *pgx.Conn, b Batch, base in
 	const query = `SELECT id, first, ` + lastSQL + `, head.term, coalesce(idx, 0), coalesce(log.term, 0), ` + confirmed + `
 FROM head LEFT JOIN log ON writer = $1 AND sequence = $2`
 	var h head
-	err = conn.QueryRow(ctx, query, int64(l.writerID), int64(b.Sequence)).Scan(&h.id, &h.first, &h.last, &h.term, &index, &term, nil)
+	row := conn.QueryRow(ctx, query, int64(l.writerID), int64(b.Sequence))
+	err = row.Scan(&h.id, &h.first, &h.last, &h.term, &index, &term, nil)
 	if err != nil || index != 0 {
 		return index, term, err
 	}
 	if err := h.refuses(l.id, b.Term, base); err != nil {
 		return 0, 0, err
 	}
-	return 0, 0, errors.New("the tables head and log do not fit together: keep a copy of the database, and restore it from a backup")
+	return 0, 0, errors.New("the tables head and log do not fit together: " +
+		"keep a copy of the database, and restore it from a backup")
 }
 
 // readSQL returns the row of head, with the entry $1 and the following ones. The size of all data before an entry decides
@@ -279,9 +288,12 @@ func (l *postgresLog) Bytes(ctx context.Context, after uint64) (n int64, err err
 func (l *postgresLog) Truncate(ctx context.Context, first uint64) error {
 	removed := int64(1)
 	for removed > 0 {
-		_, err := l.exec(ctx, 0, "UPDATE head SET first = least("+lastSQL+", $1) WHERE first < least("+lastSQL+", $1)", int64(first))
+		const advance = "UPDATE head SET first = least(" + lastSQL + ", $1) WHERE first < least(" + lastSQL + ", $1)"
+		_, err := l.exec(ctx, 0, advance, int64(first))
 		if err == nil {
-			removed, err = l.exec(ctx, 0, "DELETE FROM log WHERE idx < (SELECT least(first, (SELECT min(idx) FROM log) + $1) FROM head)", purgeRows)
+			const remove = "DELETE FROM log " +
+				"WHERE idx < (SELECT least(first, (SELECT min(idx) FROM log) + $1) FROM head)"
+			removed, err = l.exec(ctx, 0, remove, purgeRows)
 		}
 		if err != nil {
 			return fmt.Errorf("truncate the log in %s: %w", l.url, err)

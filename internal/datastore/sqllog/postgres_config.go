@@ -21,8 +21,9 @@ const defaultSchema = "keelson"
 var (
 	errReadOnly = errors.New("the server only reads: it is a standby, or read-only by its settings; connect to the primary, or name all " +
 		"servers in one URL, such as postgres://USER@HOST1,HOST2/DATABASE")
-	errPooler = errors.New("a connection pooler such as PgBouncer gives one session of PostgreSQL to several clients, so the settings that " +
-		"make commits durable would be lost: set pool_mode = session for this database, or connect to PostgreSQL itself")
+	errPooler = errors.New("a connection pooler such as PgBouncer gives one session of PostgreSQL " +
+		"to several clients, so the settings that make commits durable would be lost: " +
+		"set pool_mode = session for this database, or connect to PostgreSQL itself")
 	errUnconfirmed = errors.New("the synchronous standbys of the server do not confirm its commits: they are down, or the server is " +
 		"a former primary that was replaced")
 	errURL = errors.New("the URL of the datastore is not valid: write postgres://USER:PASSWORD@HOST:PORT/DATABASE, with special characters " +
@@ -51,8 +52,8 @@ func isSecret(name string) bool {
 	return strings.Contains(name, "password") || strings.HasSuffix(name, "_secret") || strings.HasPrefix(name, "scram_")
 }
 
-// parsePostgresURL returns the settings of a connection, and the schema. It reads the files that the URL refers to, such as
-// ~/.pgpass and certificates, so each connection calls it.
+// parsePostgresURL returns the settings of a connection, and the schema. It reads the files that the URL refers to,
+// such as ~/.pgpass and certificates. Each new connection calls it again, to pick up changes to those files.
 func parsePostgresURL(text string) (*pgx.ConnConfig, string, error) {
 	config, err := pgx.ParseConfig(text)
 	if err != nil {
@@ -72,7 +73,8 @@ func parsePostgresURL(text string) (*pgx.ConnConfig, string, error) {
 		config:      &config.Config,
 	}
 	if strings.ContainsAny(s.schema, `,$"`) {
-		return nil, "", fmt.Errorf("search_path must be the name of one schema for the tables of Keelson, not %s", s.schema)
+		return nil, "", fmt.Errorf("search_path must be the name of one schema for the tables of Keelson, not %s",
+			s.schema)
 	}
 	params["application_name"] = cmp.Or(params["application_name"], params.take("fallback_application_name"), "keelson")
 	config.ConnectTimeout = cmp.Or(config.ConnectTimeout, connectTimeout)
@@ -80,7 +82,7 @@ func parsePostgresURL(text string) (*pgx.ConnConfig, string, error) {
 	return config, s.schema, nil
 }
 
-// explain adds what to do to an error of the database.
+// explain adds advice to an error of the database.
 func (db *postgresDatabase) explain(err error) error {
 	config := db.config
 	for _, named := range []error{errReadOnly, errPooler, errUnconfirmed} {
@@ -132,7 +134,8 @@ func adviceFor(answer *pgconn.PgError, config *pgx.ConnConfig, schema string) st
 			"in this database: CREATE SCHEMA %s AUTHORIZATION %s",
 			config.User, schema, pgx.Identifier{config.User}.Sanitize())
 	case "42P07", "42P01", "42703":
-		return fmt.Sprintf("the schema %s has tables of another program: choose another one with ?search_path=NAME in the URL", schema)
+		return fmt.Sprintf("the schema %s has tables of another program: "+
+			"choose another one with ?search_path=NAME in the URL", schema)
 	case "53300":
 		return "the server has no free connection: raise its max_connections, or the connection limit of the user or the database"
 	case protocolViolation:

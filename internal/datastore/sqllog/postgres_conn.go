@@ -37,7 +37,7 @@ const confirmed = `CASE WHEN current_setting('synchronous_standby_names') <> '' 
 // postgresDatabase opens connections to a database.
 type postgresDatabase struct {
 	url      string          // with the password
-	config   *pgx.ConnConfig // as at the start, for messages
+	config   *pgx.ConnConfig // as parsed at the start; used only for messages
 	schema   string
 	warnings postgresWarnings
 	timeout  time.Duration // statementTimeout, or less in a test
@@ -126,8 +126,8 @@ func (c *postgresConn) attempt(ctx context.Context, bytes int, f func(ctx contex
 	return err
 }
 
-// confirm waits until the standbys have everything that is visible. If that wait is cancelled too, it closes the connection: the
-// next one waits for the standbys before it is used.
+// confirm waits until the standbys have everything that is visible. If that wait is cancelled too, it closes the
+// connection: the next one waits for the standbys before it is used.
 func (c *postgresConn) confirm(ctx context.Context) error {
 	err := confirmStandbys(ctx, c.conn.PgConn())
 	if err != nil {

@@ -31,11 +31,12 @@ INSERT INTO log (idx, term, type, writer, sequence, data)
 SELECT ` + lastSQL + ` + 1, term, 0, 0, term, '' FROM h RETURNING term`
 )
 
-// maxTakeOvers is how often one campaign tries to take over. An attempt fails if another server was faster, which then leads.
+// maxTakeOvers is how many times one campaign tries to take over. An attempt normally fails only because another server
+// was faster, and the next one then finds that leader. The limit ends the loop if the database ignores the update.
 const maxTakeOvers = 10
 
-var errNoTakeOver = errors.New("no server leads, and the database ignores updates of the table leader: remove triggers, rules and " +
-	"row security policies from it")
+var errNoTakeOver = errors.New("no server leads, and the database ignores updates of the table leader: " +
+	"remove triggers, rules and row security policies from it")
 
 // Campaign implements Log.
 func (l *postgresLog) Campaign(ctx context.Context, server uint64, timeout time.Duration) (Leadership, error) {
@@ -53,7 +54,8 @@ func (l *postgresLog) campaign(ctx context.Context, server uint64, timeout time.
 			return r, err
 		}
 		err = l.appends.do(ctx, 0, func(ctx context.Context, conn *pgx.Conn) error {
-			return locked(ctx, conn, takeOverSQL, []any{int64(server), int64(l.writerID), timeout.Milliseconds()}, &r.Term)
+			args := []any{int64(server), int64(l.writerID), timeout.Milliseconds()}
+			return locked(ctx, conn, takeOverSQL, args, &r.Term)
 		})
 		if err == nil {
 			l.changed.Wake()

@@ -20,8 +20,8 @@ import (
 	"github.com/keelson-db/keelson/internal/base/certs"
 )
 
-// libpqSettings are the settings of a URL that pgx does not know. It sends them to the server, which does not know those of libpq
-// either.
+// libpqSettings are the settings of a URL that pgx does not know. pgx would send them to the server, which rejects
+// libpq's client-side settings, so those must be taken out before connecting.
 type libpqSettings map[string]string
 
 // take removes a setting and returns its value, or that of libpq's environment variable for it.
@@ -38,10 +38,12 @@ func (s libpqSettings) take(name string) string {
 	}[name])
 }
 
-// applyLibpqSettings carries out the settings of libpq that pgx lacks, or refuses them by name.
+// applyLibpqSettings implements the settings of libpq that pgx lacks, or returns an error that names an unsupported
+// one.
 func applyLibpqSettings(text string, config *pgx.ConnConfig) (*pgx.ConnConfig, error) {
 	addresses := libpqSettings(config.RuntimeParams).take("hostaddr")
-	if addresses != "" && strings.HasPrefix(config.Host, "/") { // there is no host, so pgx has prepared a socket without TLS
+	// With hostaddr but no host, pgx has chosen a Unix socket without TLS. Parse the URL again with a host.
+	if addresses != "" && strings.HasPrefix(config.Host, "/") {
 		separator := "?"
 		if strings.Contains(text, "?") {
 			separator = "&"
@@ -55,7 +57,9 @@ func applyLibpqSettings(text string, config *pgx.ConnConfig) (*pgx.ConnConfig, e
 	s := libpqSettings(config.RuntimeParams)
 	first := &pgconn.FallbackConfig{Host: config.Host, Port: config.Port, TLSConfig: config.TLSConfig}
 	targets := append([]*pgconn.FallbackConfig{first}, config.Fallbacks...)
-	if err := cmp.Or(s.refuseUnsupported(), s.applyKeepalives(config), s.applyTLS(targets), applyAddresses(addresses, targets)); err != nil {
+	err := cmp.Or(
+		s.refuseUnsupported(), s.applyKeepalives(config), s.applyTLS(targets), applyAddresses(addresses, targets))
+	if err != nil {
 		return nil, err
 	}
 	config.Host = first.Host
@@ -78,7 +82,7 @@ func (s libpqSettings) refuseUnsupported() error {
 		{"sslkeylogfile", nil, "remove it"},
 		{"requirepeer", nil, "protect the socket with the permissions of its directory"},
 		{"replication", []string{"0", "false", "off", "no"}, "remove it"},
-		{"load_balance_hosts", []string{"disable", "random"}, "remove it"}, // only the primary is used, in any order of the hosts
+		{"load_balance_hosts", []string{"disable", "random"}, "remove it"}, // only the primary is used, in any order
 		{"scram_client_key", nil, "use a password"},
 		{"scram_server_key", nil, "use a password"},
 		{"oauth_issuer", nil, "use a password or a certificate"},
@@ -98,14 +102,15 @@ func (s libpqSettings) refuseUnsupported() error {
 	return nil
 }
 
-// applyKeepalives carries out keepalives and its three timings.
+// applyKeepalives implements keepalives, keepalives_idle, keepalives_interval and keepalives_count.
 func (s libpqSettings) applyKeepalives(config *pgx.ConnConfig) error {
 	var errs []error
 	number := func(name, otherwise string) int {
 		value := cmp.Or(s.take(name), otherwise)
 		n, err := strconv.ParseUint(value, 10, 31)
 		if err != nil {
-			errs = append(errs, fmt.Errorf("%s must be a whole number, not %q: correct it in the URL of the datastore", name, value))
+			errs = append(errs, fmt.Errorf("%s must be a whole number, not %q: correct it in the URL of the datastore",
+				name, value))
 		}
 		return int(n)
 	}
@@ -119,7 +124,7 @@ func (s libpqSettings) applyKeepalives(config *pgx.ConnConfig) error {
 	return cmp.Or(errs...)
 }
 
-// applyTLS carries out sslcrl and the limits of the protocol version.
+// applyTLS implements sslcrl and the minimum and maximum protocol versions.
 func (s libpqSettings) applyTLS(targets []*pgconn.FallbackConfig) error {
 	lowest, lowestErr := s.tlsVersion("ssl_min_protocol_version")
 	highest, highestErr := s.tlsVersion("ssl_max_protocol_version")
@@ -148,15 +153,18 @@ func (s libpqSettings) applyTLS(targets []*pgconn.FallbackConfig) error {
 func (s libpqSettings) tlsVersion(name string) (uint16, error) {
 	value := s.take(name)
 	version, ok := map[string]uint16{
-		"": 0, "tlsv1": tls.VersionTLS10, "tlsv1.1": tls.VersionTLS11, "tlsv1.2": tls.VersionTLS12, "tlsv1.3": tls.VersionTLS13,
+		"": 0, "tlsv1": tls.VersionTLS10, "tlsv1.1": tls.VersionTLS11, "tlsv1.2": tls.VersionTLS12,
+		"tlsv1.3": tls.VersionTLS13,
 	}[strings.ToLower(value)]
 	if !ok {
-		return 0, fmt.Errorf("%s must be TLSv1.2 or TLSv1.3, not %q: correct it in the URL of the datastore", name, value)
+		return 0, fmt.Errorf("%s must be TLSv1.2 or TLSv1.3, not %q: correct it in the URL of the datastore",
+			name, value)
 	}
 	return version, nil
 }
 
-// applyAddresses carries out hostaddr: each host is dialled at its address, and its name remains that for the certificate.
+// applyAddresses implements hostaddr: each host is dialled at its address, and its name is still used to verify the
+// certificate.
 func applyAddresses(list string, targets []*pgconn.FallbackConfig) error {
 	if list == "" {
 		return nil
@@ -169,7 +177,8 @@ func applyAddresses(list string, targets []*pgconn.FallbackConfig) error {
 			return errAddressCount
 		}
 		n := 1
-		if len(targets) > 1 && targets[1].Host == targets[0].Host && (targets[0].TLSConfig == nil) != (targets[1].TLSConfig == nil) {
+		if len(targets) > 1 && targets[1].Host == targets[0].Host &&
+			(targets[0].TLSConfig == nil) != (targets[1].TLSConfig == nil) {
 			n = 2 // sslmode prefer and allow try a host with and without TLS
 		}
 		for _, target := range targets[:n] {

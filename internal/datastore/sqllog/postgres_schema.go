@@ -9,7 +9,8 @@ import (
 	"github.com/jackc/pgx/v5"
 )
 
-// postgresTables creates the tables, which docs/internals/formats.md describes. Chunks of objects are compressed already.
+// postgresTables creates the tables, which docs/internals/formats.md describes. Chunks of objects are compressed
+// already.
 const postgresTables = `
 CREATE TABLE head (
 	version bigint NOT NULL,

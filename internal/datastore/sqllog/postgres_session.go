@@ -11,16 +11,18 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 )
 
-// sessionSQL overrides the defaults of the role and the database. These are statements because PgBouncer refuses or drops most
-// parameters of a connection. client_min_messages must let the warning of a cancelled wait for the standbys through.
+// sessionSQL overrides the defaults of the role and the database. It uses SET statements because PgBouncer refuses or
+// drops most connection parameters. client_min_messages must be low enough for the warning that a wait for the standbys
+// was cancelled.
 const sessionSQL = `SET statement_timeout = 0; SET lock_timeout = 0; SET client_min_messages = warning;
 SET default_transaction_isolation = 'read committed'; SET search_path = %s; SET synchronous_commit = %s;
 SELECT current_setting('transaction_read_only'), current_setting('synchronous_standby_names')`
 
-// poolerRounds is how often exclusive compares the processes of two connections.
+// poolerRounds is how many times exclusive compares the backend processes of two connections. More rounds make it
+// likelier to catch a pooler that shares them, but slow down each new connection through a pooler.
 const poolerRounds = 3
 
-// session is how a new connection is prepared.
+// session holds the settings with which a new connection is prepared.
 type session struct {
 	schema      string
 	remoteApply bool           // commits wait until the standbys have applied them
@@ -55,8 +57,8 @@ func (s session) begin(ctx context.Context, conn *pgconn.PgConn) error {
 	return confirmStandbys(ctx, conn)
 }
 
-// exclusive returns errPooler unless a pooler reserves the process pid for conn. A pooler that shares processes either gives the idle
-// one to a second connection, or takes them in turns.
+// exclusive returns errPooler unless the pooler reserves the backend process pid for conn. It opens a second connection
+// to find out: a pooler that shares processes either gives it conn's idle process, or moves conn to another one.
 func (s session) exclusive(ctx context.Context, conn *pgconn.PgConn, pid string) (err error) {
 	config, pooler := s.config.Copy(), conn.Conn().RemoteAddr()
 	config.ValidateConnect = nil
@@ -74,7 +76,8 @@ func (s session) exclusive(ctx context.Context, conn *pgconn.PgConn, pid string)
 			sql  string
 		}{{conn, ""}, {other, "BEGIN;"}, {conn, ""}, {other, "ROLLBACK;"}, {conn, ""}} {
 			found, err := backendPID(ctx, step.conn, step.sql)
-			if answer := (*pgconn.PgError)(nil); errors.As(err, &answer) && step.sql != "" && answer.Code == protocolViolation {
+			answer := (*pgconn.PgError)(nil)
+			if errors.As(err, &answer) && step.sql != "" && answer.Code == protocolViolation {
 				return errPooler // it shares sessions after each statement, and so forbids transactions
 			}
 			if err != nil {

@@ -141,13 +141,15 @@ func (t *postgresTableWriter) Status(ctx context.Context) (s TablesStatus, err e
 func (t *postgresTableWriter) Keys(ctx context.Context, after []byte) (keys [][]byte, err error) {
 	column, _ := t.text.key(after)
 	err = t.conn.do(ctx, 0, func(ctx context.Context, conn *pgx.Conn) error {
-		rows, err := conn.Query(ctx, "SELECT key, key_bytes FROM kv WHERE key > $1 ORDER BY key LIMIT $2", column, listedKeys)
+		rows, err := conn.Query(ctx, "SELECT key, key_bytes FROM kv WHERE key > $1 ORDER BY key LIMIT $2",
+			column, listedKeys)
 		if err != nil {
 			return err
 		}
 		keys, err = pgx.CollectRows(rows, func(row pgx.CollectableRow) (key []byte, err error) {
 			var text string
-			if err = row.Scan(&text, &key); key == nil {
+			err = row.Scan(&text, &key)
+			if key == nil {
 				key = []byte(text)
 			}
 			return key, err

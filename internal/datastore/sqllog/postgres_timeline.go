@@ -18,7 +18,8 @@ import (
 func (l *postgresLog) Seal(ctx context.Context) error {
 	var h head
 	err := l.appends.do(ctx, 0, func(ctx context.Context, conn *pgx.Conn) error {
-		if _, err := conn.Exec(ctx, "UPDATE head SET id = -id, version = -version WHERE id = $1", int64(Unsealed(l.id))); err != nil {
+		const seal = "UPDATE head SET id = -id, version = -version WHERE id = $1"
+		if _, err := conn.Exec(ctx, seal, int64(Unsealed(l.id))); err != nil {
 			return err
 		}
 		if err := conn.QueryRow(ctx, "SELECT id FROM head").Scan(&h.id); err != nil {
@@ -37,7 +38,9 @@ func (l *postgresLog) Seal(ctx context.Context) error {
 func (l *postgresLog) BeginTimeline(ctx context.Context, next, last uint64, fill func(blob.Store) error) error {
 	return objects{tables: l, url: l.url}.replace(ctx, fill, func(staged []stagedObject) error {
 		return l.appends.do(ctx, 0, func(ctx context.Context, conn *pgx.Conn) error {
-			return pgx.BeginFunc(ctx, conn, func(tx pgx.Tx) error { return l.commitTimeline(ctx, tx, next, last, staged) })
+			return pgx.BeginFunc(ctx, conn, func(tx pgx.Tx) error {
+				return l.commitTimeline(ctx, tx, next, last, staged)
+			})
 		})
 	})
 }
@@ -57,7 +60,8 @@ func (l *postgresLog) commitTimeline(ctx context.Context, tx pgx.Tx, next, last 
 		return err
 	}
 	var batch pgx.Batch
-	batch.Queue("UPDATE head SET id = $1, version = -version, first = greatest($2::bigint, 1)", int64(next), int64(last))
+	batch.Queue("UPDATE head SET id = $1, version = -version, first = greatest($2::bigint, 1)",
+		int64(next), int64(last))
 	batch.Queue("UPDATE leader SET server = 0, writer = 0")
 	batch.Queue("UPDATE object SET name = NULL, created = 0 WHERE name IS NOT NULL")
 	for _, s := range staged {
@@ -72,12 +76,15 @@ func (l *postgresLog) commitTimeline(ctx context.Context, tx pgx.Tx, next, last 
 const instancePrefix = "instance/"
 
 const (
-	// tableSQL returns the number of the table head, which changes when a dump is restored, and whether a leader has renewed its
-	// leadership since this PostgreSQL server became the primary.
+	// tableSQL returns the OID of the table head, which changes when a dump is restored, and whether a leader has
+	// renewed its leadership since this PostgreSQL server became the primary.
 	tableSQL = `SELECT 'head'::regclass::oid::text,
-	renewed > extract(epoch FROM coalesce(pg_last_xact_replay_timestamp(), pg_postmaster_start_time())) * 1000 + 1 FROM leader`
-	// serverSQL returns the number of the database cluster, and PostgreSQL's own timeline, which changes with each promotion.
-	serverSQL = `SELECT system_identifier::text, left(pg_walfile_name(pg_current_wal_lsn()), 8) FROM pg_control_system()`
+	renewed > extract(epoch FROM coalesce(pg_last_xact_replay_timestamp(), pg_postmaster_start_time())) * 1000 + 1
+	FROM leader`
+	// serverSQL returns the system identifier of the database cluster, and PostgreSQL's own timeline, which changes
+	// with each promotion.
+	serverSQL = `SELECT system_identifier::text, left(pg_walfile_name(pg_current_wal_lsn()), 8)
+	FROM pg_control_system()`
 )
 
 // instance identifies one copy of the tables.
@@ -125,7 +132,8 @@ func (l *postgresLog) RecordInstance(ctx context.Context) error {
 		return err
 	}
 	store := l.Objects()
-	if err := store.Create(ctx, present.name(), func(io.Writer) error { return nil }); err != nil && !errors.Is(err, blob.ErrExists) {
+	err = store.Create(ctx, present.name(), func(io.Writer) error { return nil })
+	if err != nil && !errors.Is(err, blob.ErrExists) {
 		return err
 	}
 	for _, o := range recorded {

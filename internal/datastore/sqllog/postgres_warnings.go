@@ -9,13 +9,13 @@ import (
 )
 
 const (
-	// syncRepFile is the source file of PostgreSQL that warns of a cancelled wait for the standbys. That warning has no code of its
-	// own, and its text is translated.
+	// syncRepFile is the PostgreSQL source file that warns when a wait for the standbys is cancelled. It is the only
+	// way to recognize that warning, which has no code of its own and whose text is localized.
 	syncRepFile = "syncrep.c"
 	// cancelledKey is the key in the custom data of a connection that records such a warning.
 	cancelledKey = "keelson: wait cancelled"
-	// warningInterval is the time between two log lines for warnings from one place in PostgreSQL. That of an approaching wraparound
-	// comes with every transaction.
+	// warningInterval is the minimum time between two log lines for warnings from the same PostgreSQL function. Some
+	// warnings, such as the one about transaction ID wraparound, come with every transaction and would flood the log.
 	warningInterval = 10 * time.Minute
 )
 

@@ -113,7 +113,8 @@ func (l *sqliteLog) createTables() error {
 
 // head reads the row of the table head.
 func (c *sqliteConn) head() (h head, err error) {
-	err = c.query("SELECT id, first, (SELECT coalesce(max(idx), 0) FROM log), term FROM head", into(&h.id, &h.first, &h.last, &h.term))
+	err = c.query("SELECT id, first, (SELECT coalesce(max(idx), 0) FROM log), term FROM head",
+		into(&h.id, &h.first, &h.last, &h.term))
 	if err == nil && h.id == 0 {
 		err = errors.New("the table head is empty: keep a copy of the file, and restore it from a backup")
 	}
@@ -283,7 +284,8 @@ func (l *sqliteLog) Campaign(ctx context.Context, server uint64, timeout time.Du
 			return err
 		}
 		var leader, writer, renewed int64
-		if err := l.writer.query("SELECT server, writer, renewed FROM leader", into(&leader, &writer, &renewed)); err != nil {
+		err = l.writer.query("SELECT server, writer, renewed FROM leader", into(&leader, &writer, &renewed))
+		if err != nil {
 			return err
 		}
 		now := time.Now().UnixMilli()
@@ -310,7 +312,8 @@ func (l *sqliteLog) Campaign(ctx context.Context, server uint64, timeout time.Du
 
 // Resign implements Log.
 func (l *sqliteLog) Resign(ctx context.Context) error {
-	if _, err := l.exec(ctx, 0, "UPDATE leader SET server = 0, writer = 0 WHERE writer = ?", int64(l.writerID)); err != nil {
+	_, err := l.exec(ctx, 0, "UPDATE leader SET server = 0, writer = 0 WHERE writer = ?", int64(l.writerID))
+	if err != nil {
 		return fmt.Errorf("resign in %s: %w", l.file, err)
 	}
 	return nil

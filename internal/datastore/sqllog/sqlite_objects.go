@@ -27,8 +27,9 @@ func (l *sqliteLog) createObject(ctx context.Context, id int64) error {
 
 // writeChunk implements objectTables.
 func (l *sqliteLog) writeChunk(ctx context.Context, id int64, number int, data []byte) error {
-	return checkKept(l.exec(ctx, len(data), "INSERT INTO object_chunk (object, number, data) SELECT id, ?2, ?3 FROM object WHERE id = ?1 AND created > 0",
-		id, int64(number), data))
+	const insert = "INSERT INTO object_chunk (object, number, data) " +
+		"SELECT id, ?2, ?3 FROM object WHERE id = ?1 AND created > 0"
+	return checkKept(l.exec(ctx, len(data), insert, id, int64(number), data))
 }
 
 // findObject implements objectTables.

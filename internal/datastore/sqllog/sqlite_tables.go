@@ -96,7 +96,8 @@ func (t *sqliteTableWriter) Keys(ctx context.Context, after []byte) (keys [][]by
 	column, _ := t.text.key(after)
 	err = t.conn.do(ctx, func() error {
 		keys = nil
-		return t.conn.query("SELECT coalesce(key_bytes, key) FROM kv WHERE key > ? ORDER BY key LIMIT ?", func(row *sqlite3.Stmt) error {
+		const query = "SELECT coalesce(key_bytes, key) FROM kv WHERE key > ? ORDER BY key LIMIT ?"
+		return t.conn.query(query, func(row *sqlite3.Stmt) error {
 			keys = append(keys, row.ColumnBlob(0, nil))
 			return nil
 		}, column, int64(listedKeys))

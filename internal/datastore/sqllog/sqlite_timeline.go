@@ -12,7 +12,8 @@ import (
 func (l *sqliteLog) Seal(ctx context.Context) error {
 	var h head
 	err := l.writer.write(ctx, func() (err error) {
-		if err := l.writer.query("UPDATE head SET id = -id, version = -version WHERE id = ?", nil, int64(Unsealed(l.id))); err != nil {
+		const seal = "UPDATE head SET id = -id, version = -version WHERE id = ?"
+		if err := l.writer.query(seal, nil, int64(Unsealed(l.id))); err != nil {
 			return err
 		}
 		if h, err = l.writer.head(); err != nil {
@@ -39,7 +40,8 @@ func (l *sqliteLog) BeginTimeline(ctx context.Context, next, last uint64, fill f
 				return err
 			}
 			err = errors.Join(
-				l.writer.query("UPDATE head SET id = ?, version = -version, first = max(?, 1)", nil, int64(next), int64(last)),
+				l.writer.query("UPDATE head SET id = ?, version = -version, first = max(?, 1)",
+					nil, int64(next), int64(last)),
 				l.writer.query("UPDATE leader SET server = 0, writer = 0", nil),
 				l.writer.query("UPDATE object SET name = NULL, created = 0 WHERE name IS NOT NULL", nil))
 			for i := 0; i < len(staged) && err == nil; i++ {

@@ -47,15 +47,16 @@ type KeyChange struct {
 	Time                           int64 // in milliseconds since 1970; 0 if it is not known
 }
 
-// Tables are the tables kv and history, in which people query with SQL what the store holds. One goroutine uses them. docs/internals/formats.md
-// describes the columns.
+// Tables are the tables kv and history, in which people query with SQL what the store holds. One goroutine uses them.
+// docs/internals/formats.md describes the columns.
 //
 // The methods that write take the position of an entry that the caller's state does not exceed, and the status that the tables get.
 // Its Batch is the present one, which the transaction increases. If the tables or the log have changed, the error is ErrTablesChanged.
 type Tables interface {
 	// Status returns the present status. Its Revision is 0 if the tables were written for another log.
 	Status(ctx context.Context) (TablesStatus, error)
-	// Keys returns some keys of kv, in the order of the table, beginning behind the key after. It returns none at the end.
+	// Keys returns the next keys of kv that follow the key after, in the order of the table. It returns none at the
+	// end.
 	Keys(ctx context.Context, after []byte) ([][]byte, error)
 	// Apply adds changes to history, in the order of their revisions, and applies them to kv.
 	Apply(ctx context.Context, at Position, next TablesStatus, changes []KeyChange) error

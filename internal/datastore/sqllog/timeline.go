@@ -9,27 +9,30 @@ import (
 	"github.com/keelson-db/keelson/internal/storage/blob"
 )
 
-// ErrAppended is returned (wrapped) by BeginTimeline if the log has entries after the one that the new timeline begins with.
+// ErrAppended is returned (wrapped) by BeginTimeline if the log has entries after the one that the new timeline begins
+// with.
 var ErrAppended = errors.New("a server has appended to the sealed log")
 
 // timelineBits is the number of low bits of a log's ID that change with each timeline.
 const timelineBits = 32
 
-// Timelines replaces the history of a log, after the database has lost entries. A timeline is the time between two such replacements,
-// and each has an ID of its own.
+// Timelines replaces the history of a log after the database has lost entries. A timeline is the history between two
+// such replacements, and each has its own ID.
 //
-// Seal negates the ID and the version in the table head. Every server that runs then gets ErrDiverged, and releases that know no
-// timelines cannot open the log. BeginTimeline stores the first state of the next timeline and ends the seal, in one transaction. Any
-// server can do that, so none that crashes in between keeps the others waiting.
+// Seal negates the ID and the version in the table head. Every running server then gets ErrDiverged, and releases
+// without timelines cannot open the log. BeginTimeline stores the first state of the next timeline and removes the
+// seal, in one transaction. Any server can call it, so a server that crashes between the two steps does not block the
+// others.
 type Timelines interface {
-	// Seal ends the present timeline, unless it is sealed already. It changes the ID. It returns ErrDiverged if another timeline has
-	// begun since Open. No other method may be running.
+	// Seal ends the current timeline, unless it is already sealed, and changes the log's ID. It returns ErrDiverged if
+	// another timeline has begun since Open. It must not run concurrently with any other method.
 	Seal(ctx context.Context) error
-	// BeginTimeline gives a sealed log the ID next, from NextID, and replaces all objects by those that fill creates. The entry last
-	// becomes the first one. The log must be opened again afterwards. It returns ErrDiverged if another server was faster.
+	// BeginTimeline gives a sealed log the ID next, which must come from NextID, and replaces all objects with those
+	// that fill creates. The entry at index last becomes the first entry. The caller must reopen the log afterwards. It
+	// returns ErrDiverged if another server was faster.
 	BeginTimeline(ctx context.Context, next, last uint64, fill func(blob.Store) error) error
-	// Replaced reports whether the tables are a copy of those that RecordInstance has seen, and no server has run across the change: a
-	// dump was restored, or a standby was promoted. SQLite cannot tell.
+	// Replaced reports whether the tables are a copy of those that RecordInstance last recorded, because a dump was
+	// restored, or a standby was promoted and no server has led since. With SQLite it always returns false.
 	Replaced(ctx context.Context) (bool, error)
 	// RecordInstance records in the database which instance of the tables this is.
 	RecordInstance(ctx context.Context) error
@@ -73,13 +76,14 @@ func (h head) checkEnd(id, last uint64) error {
 	return nil
 }
 
-// stagedObject is a complete object that has not got its name yet. One transaction can make several of them visible.
+// stagedObject is a complete object that has no name yet. One transaction can make several of them visible.
 type stagedObject struct {
 	id, size int64
 	name     string
 }
 
-// replace stages the objects that fill creates and passes them to commit. It discards them if they have not got their names.
+// replace stages the objects that fill creates and passes them to commit, which must name them. After an error it
+// discards them.
 func (o objects) replace(ctx context.Context, fill func(blob.Store) error, commit func([]stagedObject) error) error {
 	var staged []stagedObject
 	err := fill(objects{tables: o.tables, url: o.url, staged: &staged})

@@ -21,7 +21,8 @@ func (r *Replica) runApply(ctx context.Context) error {
 		if len(entries) == 0 && (look || r.known.Load() > last.Index) {
 			look = false
 			var err error
-			if entries, err = r.log.Read(ctx, last, replication.MaxApplyBytes); isFinal(err) {
+			entries, err = r.log.Read(ctx, last, replication.MaxApplyBytes)
+			if isFinal(err) {
 				return err
 			} else if err != nil {
 				look = true

@@ -28,9 +28,10 @@
 //
 // # Timelines
 //
-// A database that has lost entries would give out their revisions again. A server that finds evidence of that at its start
-// (evidence.go) seals the log, and any server begins the next timeline: a snapshot with a higher revision and a compacted past, from
-// which all servers start again (timeline.go). This needs no command, so servers of every release follow.
+// A database that has lost entries would issue their revisions a second time. A server that finds evidence of a loss
+// when it starts (evidence.go) seals the log. Any server then begins the next timeline (timeline.go): it stores a
+// snapshot with a higher revision and a compacted history, and all servers restart from it. No new command is involved,
+// so servers of every release can follow.
 //
 // # Goroutines
 //

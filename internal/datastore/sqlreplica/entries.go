@@ -37,7 +37,8 @@ func (r *Replica) Entries(lo, hi, maxSize uint64) ([]*raftpb.Entry, error) {
 	return list, nil
 }
 
-// readApplied reads entries from lo on. It returns sqllog.ErrDiverged if they may be others than this server has applied.
+// readApplied reads entries starting at index lo. It returns sqllog.ErrDiverged if they may differ from those that this
+// server has applied.
 func (r *Replica) readApplied(lo, maxSize uint64) ([]sqllog.Entry, error) {
 	entries, err := r.log.Read(r.lifetime, sqllog.Position{Index: lo - 1}, int(maxSize))
 	applied := r.Position()

@@ -10,7 +10,7 @@ import (
 	"github.com/keelson-db/keelson/internal/state/command"
 )
 
-// Watermark is the last entry that a server has applied. The zero value stands for none.
+// Watermark identifies the last entry that a server has applied. The zero value means that there is none.
 type Watermark struct {
 	Moment
 	Datastore string          `json:"datastore"` // URL without secrets; empty if it is not known
@@ -64,8 +64,8 @@ func (w Watermark) Compare(ctx context.Context, log sqllog.Log, t Timeline) (Sta
 	if err != nil || s != Continued || w.Entry.Index == 0 || w.Entry.Sequence != 0 {
 		return s, err
 	}
-	// A database that was restored from a backup can have another entry at this index, in the same term. That one is newer than
-	// everything that the server has applied.
+	// A database that was restored from a backup can have a different entry at this index with the same term. Such an
+	// entry was written after the restore, so its time is later than the watermark's.
 	entries, err := log.Read(ctx, sqllog.Position{Index: w.Entry.Index - 1}, 1)
 	if errors.Is(err, sqllog.ErrTruncated) {
 		return Continued, nil // the server has applied all entries that were removed
@@ -79,7 +79,8 @@ func (w Watermark) Compare(ctx context.Context, log sqllog.Log, t Timeline) (Sta
 	return Continued, nil
 }
 
-// find looks for an entry in the log. It returns sqllog.ErrDiverged if the log has changed its ID, or gone back, since it was opened.
+// find looks for an entry in the log. It returns sqllog.ErrDiverged if the log has changed its ID, or gone back, since
+// it was opened.
 func find(ctx context.Context, log sqllog.Log, p sqllog.Position) (Standing, error) {
 	_, err := log.Read(ctx, p, 1)
 	switch {
@@ -98,7 +99,8 @@ func BackupEnd(c *backup.Catalog) Moment {
 	return Moment{Time: max(c.Founded, at.UnixMilli())}
 }
 
-// LostInBackup reports whether a backup has entries that a log with the timeline t has lost. The backup must have been listed before.
+// LostInBackup reports whether a backup has entries that a log with the timeline t has lost. The caller must have
+// listed the backup already.
 func LostInBackup(ctx context.Context, log sqllog.Log, t Timeline, c *backup.Catalog) (bool, error) {
 	if c.Cluster != sqllog.Unsealed(log.ID()) {
 		return sqllog.Related(c.Cluster, log.ID()) && c.Founded > t.Began, nil

@@ -22,7 +22,8 @@ func (r *Replica) runExpiry(ctx context.Context) error {
 	for now := range ctxtime.Ticks(ctx, expiryInterval) {
 		r.expire(now.Add(-r.timeout()))
 		before := leader
-		if leader = r.Status().Leader; leader == 0 && before != 0 {
+		leader = r.Status().Leader
+		if leader == 0 && before != 0 {
 			r.leaderChanged.Notify()
 		}
 	}

@@ -25,9 +25,12 @@ func (r *Replica) Propose(ctx context.Context, op command.Op) (state.Result, err
 }
 
 // ProposeInTerm is Propose for a decision that this server makes as the leader of a term. If the term has ended when the command
-// reaches the database, it is not stored, and ProposeInTerm returns replication.ErrNotLeader. Term 0 allows any term and leader.
+// reaches the database, it is not stored, and ProposeInTerm returns replication.ErrNotLeader. Term 0 allows any term
+// and leader.
 func (r *Replica) ProposeInTerm(ctx context.Context, term uint64, op command.Op) (state.Result, error) {
-	return replication.Wait(ctx, func(w replication.Waiter) (replication.Waiting, error) { return r.proposeNotify(term, op, w) })
+	return replication.Wait(ctx, func(w replication.Waiter) (replication.Waiting, error) {
+		return r.proposeNotify(term, op, w)
+	})
 }
 
 // ProposeNotify is Propose without waiting: w gets the result. After an error of ProposeNotify itself, it gets none.
@@ -49,7 +52,9 @@ func (r *Replica) changeServers(ctx context.Context, term uint64, c command.Memb
 	if err != nil {
 		return err
 	}
-	result, err := replication.Wait(ctx, func(w replication.Waiter) (replication.Waiting, error) { return r.submit(encoded, w) })
+	result, err := replication.Wait(ctx, func(w replication.Waiter) (replication.Waiting, error) {
+		return r.submit(encoded, w)
+	})
 	return errors.Join(err, result.Err)
 }
 

@@ -8,8 +8,9 @@ import (
 	"github.com/keelson-db/keelson/internal/state/command"
 )
 
-// duePurge returns the report that the datastore owes for the newest purge, or nil if there is none or a server has not finished
-// it yet. All servers have applied the log up to the report's index, so none needs a snapshot when the log is truncated there.
+// duePurge returns the report that the datastore still has to make for the newest purge. It returns nil if none is due,
+// or if a server has not finished the purge yet. All servers have applied the log up to the report's index, so
+// truncating the log there forces none of them to load a snapshot.
 func (r *Replica) duePurge() *command.PurgeReport {
 	purges := r.machine.Purges()
 	if purges.Report(0).Purge == purges.Newest {
@@ -26,7 +27,8 @@ func (r *Replica) duePurge() *command.PurgeReport {
 	return due
 }
 
-// purge replaces all snapshots by one of the present state, removes the entries before the purge, and reports that.
+// purge replaces all snapshots with one of the current state, removes the entries before the purge, and proposes the
+// report.
 func (r *Replica) purge(ctx context.Context, due *command.PurgeReport) error {
 	clean, err := r.Snapshot(ctx)
 	if err != nil {

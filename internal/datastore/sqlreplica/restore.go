@@ -14,8 +14,8 @@ import (
 	"github.com/keelson-db/keelson/internal/storage"
 )
 
-// Restore builds the state of the server local in an empty engine, from the newest snapshot that the log continues. Without one, the
-// log begins with an empty state. It returns sqllog.ErrDiverged if the timeline has ended meanwhile.
+// Restore builds the state of the server local in an empty engine, from the newest snapshot that the log continues. If
+// there is no snapshot, it creates an empty state. It returns sqllog.ErrDiverged if the timeline has ended meanwhile.
 func Restore(ctx context.Context, log sqllog.Log, e *storage.Engine, local membership.ID, logger *slog.Logger) error {
 	first := state.InitialState{LogID: log.ID(), Cluster: log.ID(), Local: local, Level: FirstLevel}
 	all, err := backup.Snapshots(ctx, log.Objects())
@@ -30,7 +30,8 @@ func Restore(ctx context.Context, log sqllog.Log, e *storage.Engine, local membe
 		} else if err != nil {
 			return err
 		}
-		if failed = s.Restore(ctx, log.Objects(), e, first); failed == nil {
+		failed = s.Restore(ctx, log.Objects(), e, first)
+		if failed == nil {
 			logger.Info("restored the state from the datastore", "index", at.Index, "bytes", s.Size())
 			return nil
 		}

@@ -20,8 +20,8 @@ const (
 	keptSnapshots = 2
 )
 
-// runSnapshots stores snapshots of the state while this server leads, and truncates the log. It also records a failover that
-// the servers have survived, so that a later start does not take it for a loss.
+// runSnapshots stores snapshots of the state and truncates the log while this server leads. It also records a failover
+// of the database that the servers have survived, so that a later start does not mistake it for lost entries.
 func (r *Replica) runSnapshots(ctx context.Context) error {
 	var term uint64 // for which last is valid
 	var last backup.Snapshot

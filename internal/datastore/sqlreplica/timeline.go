@@ -20,13 +20,15 @@ import (
 )
 
 const (
-	// timelineObject is the name of the object that describes the present timeline. The first timeline of a log has none.
+	// timelineObject is the name of the object that describes the present timeline. The first timeline of a log has
+	// none.
 	timelineObject = "timeline"
-	// revisionMargin is how far the first revision of a timeline is ahead of the known ones, if these are ahead of the clock.
+	// revisionMargin is added to the highest known revision to get the first one of a timeline, when that revision is
+	// ahead of the clock. It has to exceed the number of lost revisions that nothing records.
 	revisionMargin = 1_000_000_000
 )
 
-// Evidence names what has shown that the database may have lost entries.
+// Evidence names the source that showed that the database may have lost entries.
 type Evidence string
 
 // The kinds of evidence.
@@ -37,7 +39,7 @@ const (
 	Operator      Evidence = "operator"       // an operator has asked for a new timeline
 )
 
-// Moment is a state of the store. What is not known is 0.
+// Moment identifies a state of the store. Unknown fields are 0.
 type Moment struct {
 	Revision mvcc.Rev `json:"revision,omitempty"`
 	Time     int64    `json:"time,omitempty"` // of the last entry, in milliseconds since 1970
@@ -66,8 +68,8 @@ func ReadTimeline(ctx context.Context, log sqllog.Log) (Timeline, error) {
 // causeObject returns the name of the object that says why a log is sealed.
 func causeObject(log sqllog.Log) string { return fmt.Sprintf("seal/%x", sqllog.Unsealed(log.ID())) }
 
-// Seal ends the present timeline, and with it the work of all servers above the log until BeginTimeline. It returns sqllog.ErrDiverged if
-// another timeline has begun since the log was opened.
+// Seal ends the current timeline, which stops all servers that use the log until BeginTimeline is called. It returns
+// sqllog.ErrDiverged if another timeline has begun since the log was opened.
 func Seal(ctx context.Context, log sqllog.Log, c Cause) error {
 	if err := writeObject(ctx, log.Objects(), causeObject(log), c); err != nil && !errors.Is(err, blob.ErrExists) {
 		return err
@@ -75,9 +77,9 @@ func Seal(ctx context.Context, log sqllog.Log, c Cause) error {
 	return log.Seal(ctx)
 }
 
-// BeginTimeline begins the next timeline of a sealed log, with everything that the log has. The engine is empty or has a state that the
-// log continues, and is useless afterwards. The log must be opened again, also after sqllog.ErrDiverged, which means that another
-// server was faster, and after sqllog.ErrAppended.
+// BeginTimeline begins the next timeline of a sealed log, keeping all the data that the log has. The engine must be
+// empty or hold a state that the log continues, and must be discarded afterwards. The caller must reopen the log after
+// success, after sqllog.ErrAppended, and after sqllog.ErrDiverged, which means that another server was faster.
 func BeginTimeline(ctx context.Context, log sqllog.Log, e *storage.Engine, logger *slog.Logger) error {
 	if exists, err := state.Exists(e); err != nil {
 		return err
@@ -97,9 +99,11 @@ func BeginTimeline(ctx context.Context, log sqllog.Log, e *storage.Engine, logge
 	if err != nil {
 		return err
 	}
-	// The servers stay in the member list, so that the feature level does not rise while one of an older release is starting again.
 	id := sqllog.NextID(log.ID())
-	first := state.InitialState{Origin: kept.Applied, LogID: id, Cluster: id, Local: kept.Members.LocalID(), Members: kept.Members.List()}
+	// Keep the member list, so that the feature level cannot rise while a server of an older release is restarting.
+	first := state.InitialState{
+		Origin: kept.Applied, LogID: id, Cluster: id, Local: kept.Members.LocalID(), Members: kept.Members.List(),
+	}
 	if err := state.Refound(e, first, int64(t.Revision-kept.KV.Rev)); err != nil {
 		return err
 	}
@@ -114,7 +118,8 @@ func BeginTimeline(ctx context.Context, log sqllog.Log, e *storage.Engine, logge
 		return writeObject(ctx, store, timelineObject, t)
 	})
 	if err == nil {
-		logger.Warn("began a new timeline: all earlier revisions are compacted, so that watchers and caches start afresh",
+		logger.Warn("began a new timeline: all earlier revisions are compacted, "+
+			"so that watchers and caches start afresh",
 			"revision", t.Revision, "kept-revision", t.Kept.Revision, "evidence", t.Evidence)
 	}
 	return err
@@ -122,8 +127,9 @@ func BeginTimeline(ctx context.Context, log sqllog.Log, e *storage.Engine, logge
 
 // nextTimeline describes the timeline that follows a sealed one.
 //
-// Nothing may know the highest revision that was given out: the database can go back to the same dump twice. But a store makes fewer than
-// a million revisions a second, so the time in microseconds is ahead of all earlier timelines.
+// The highest revision ever issued may not be recorded anywhere, because the database can be restored from the same
+// dump twice. But a store issues fewer than a million revisions per second, so the current time in microseconds is
+// higher than every revision of every earlier timeline.
 func nextTimeline(ctx context.Context, log sqllog.Log, kept Moment) (Timeline, error) {
 	sealed, err := ReadTimeline(ctx, log)
 	if err != nil {
@@ -134,7 +140,10 @@ func nextTimeline(ctx context.Context, log sqllog.Log, kept Moment) (Timeline, e
 		return Timeline{}, err
 	}
 	now := log.Now()
-	t := Timeline{Cause: cause, Began: max(now.UnixMilli(), cause.Lost.Time+1, sealed.Began), Revision: mvcc.Rev(now.UnixMicro()), Kept: kept}
+	t := Timeline{
+		Cause: cause, Began: max(now.UnixMilli(), cause.Lost.Time+1, sealed.Began), Revision: mvcc.Rev(now.UnixMicro()),
+		Kept: kept,
+	}
 	if known := max(kept.Revision, cause.Lost.Revision); known >= t.Revision {
 		t.Revision = known + revisionMargin
 	}

@@ -4,9 +4,10 @@
 // the tables have reached, in kv_status. The next leader, or this one after a restart, continues from there. A transaction that follows
 // another one than its writer believes is refused by the database, so no change is missing or comes twice when the leader changes.
 //
-// New tables are filled with the versions that the keys had at the compact revision, and then with the changes since. If a compaction
-// passes the revision of the tables, only the difference to the new compact revision is written: filling millions of keys takes longer
-// than the time between two compactions, so starting over would never end. kv_status has no revision during either.
+// New tables are filled with the versions that the keys had at the compact revision, and then with the changes since.
+// If a compaction passes the revision of the tables, only the difference up to the new compact revision is written.
+// Starting over might never finish, because filling in millions of keys takes longer than the time between two
+// compactions. In both cases kv_status has no revision until the work is done.
 //
 // # Limits
 //

@@ -56,7 +56,8 @@ func (w *Writer) catchUp(ctx context.Context) (err error) {
 		return err
 	}
 	w.status = l.next
-	w.Logger.Info("the table kv of the datastore has reached the compact revision", "revision", at, "rows", l.written, "took", time.Since(began).String())
+	w.Logger.Info("the table kv of the datastore has reached the compact revision",
+		"revision", at, "rows", l.written, "took", time.Since(began).String())
 	return nil
 }
 
@@ -71,7 +72,8 @@ type loader struct {
 
 func (l *loader) add(ctx context.Context, c sqllog.KeyChange) error {
 	l.changes = append(l.changes, c)
-	if l.size += len(c.Key) + len(c.Value); len(l.changes) < maxChanges && l.size < maxChangeBytes {
+	l.size += len(c.Key) + len(c.Value)
+	if len(l.changes) < maxChanges && l.size < maxChangeBytes {
 		return nil
 	}
 	return l.flush(ctx)
@@ -87,16 +89,21 @@ func (l *loader) flush(ctx context.Context) error {
 	return err
 }
 
-// removeDeleted removes the rows whose keys do not exist at a revision. Their deletions are compacted, so it has to look at every row.
+// removeDeleted removes the rows whose keys do not exist at a revision. Their deletions are compacted, so it has to
+// look at every row.
 func (l *loader) removeDeleted(ctx context.Context, view *mvcc.HistoryView, at mvcc.Rev) error {
-	for after := []byte(nil); ; {
+	var after []byte
+	for {
 		keys, err := l.w.tables.Keys(ctx, after)
 		if err != nil || len(keys) == 0 {
 			return err
 		}
 		for _, key := range keys {
 			exists := false
-			err := view.Versions(key, at+1, func(v mvcc.Version) bool { exists = !v.Delete; return false })
+			err := view.Versions(key, at+1, func(v mvcc.Version) bool {
+				exists = !v.Delete
+				return false
+			})
 			if err == nil && !exists {
 				err = l.add(ctx, sqllog.KeyChange{Key: key, Deleted: true})
 			}

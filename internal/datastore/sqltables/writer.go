@@ -150,7 +150,8 @@ func (w *Writer) tryWrite(ctx context.Context) (more bool, err error) {
 		}
 	}
 	left, err := w.removeCompacted(ctx)
-	if more = more || left; more {
+	more = more || left
+	if more {
 		rest(ctx, began)
 	}
 	return more, err

@@ -143,7 +143,8 @@ func (m *Monitor) probe(ctx context.Context) {
 	// With a leader the cluster goes on, and watchers here miss its changes. Without one there may be no better place
 	// for them, and reopening a stream needs a login, which needs a quorum.
 	if ctx.Err() == nil && m.opts.Replica.Status().Leader != 0 {
-		m.opts.Logger.Warn("this member is behind the cluster: it sends clients to other members until it has caught up",
+		m.opts.Logger.Warn("this member is behind the cluster: "+
+			"it sends clients to other members until it has caught up",
 			"error", err.Error())
 		m.streams.end(ErrBehind, Retrying)
 	}
