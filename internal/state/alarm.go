@@ -163,7 +163,8 @@ func (m *Machine) checkAlarms(op command.Op) error {
 // changesKeys reports whether a command changes keys or leases.
 func changesKeys(op command.Op) bool {
 	switch op.(type) {
-	case *pb.PutRequest, *pb.DeleteRangeRequest, *pb.TxnRequest, *pb.CompactionRequest, *pb.LeaseGrantRequest, *command.LeaseRevoke, *command.Purge:
+	case *pb.PutRequest, *pb.DeleteRangeRequest, *pb.TxnRequest, *pb.CompactionRequest, *pb.LeaseGrantRequest,
+		*command.LeaseRevoke, *command.Purge:
 		return true
 	}
 	return false

@@ -17,8 +17,8 @@ const TransferFormat = format
 // ErrInvalidTransfer is returned (wrapped) for rows that do not belong to a transferred state.
 var ErrInvalidTransfer = errors.New("these rows are not a complete state")
 
-// memberLocal are the meta rows that belong to one member: its identity, the ID of its log, the result of a failed consistency
-// check, and the purges that its files have had.
+// memberLocal lists the meta rows that belong to one member: its identity, the ID of its log, the result of a failed
+// consistency check, and the newest purge that it has carried out on its files.
 var memberLocal = [...]string{storage.MetaCluster, storage.MetaLog, storage.MetaDiverged, storage.MetaPurged}
 
 func isMemberLocal(key []byte) bool {

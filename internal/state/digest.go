@@ -22,9 +22,10 @@ const maxMarks = 2
 // members have applied the same commands at this position, so their states must be equal. Marks exist only in
 // memory: a member that was started after a mark takes part from the next one on.
 type Mark struct {
-	ID        uint64
-	Rev       mvcc.Rev                        // revision of the store at the mark
-	OtherHash uint64                          // digest of everything except keys: members, voters, alarms, versions, users, leases, quotas
+	ID  uint64
+	Rev mvcc.Rev // revision of the store at the mark
+	// OtherHash is the digest of everything except keys: members, voters, alarms, versions, users, leases and quotas.
+	OtherHash uint64
 	Reports   map[uint64]command.DigestReport // by member
 }
 

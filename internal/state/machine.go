@@ -80,7 +80,8 @@ var ErrKeyNotFound = errors.New("key not found")
 // isCommandError reports whether err is the error of a command, which is the same on every member.
 func isCommandError(err error) bool {
 	for _, v := range [...]error{
-		ErrKeyNotFound, ErrNoSpace, ErrCorrupt, ErrBadHash, ErrBaseDiffers, quota.ErrExceeded, quota.ErrNotFound, quota.ErrTooMany,
+		ErrKeyNotFound, ErrNoSpace, ErrCorrupt, ErrBadHash, ErrBaseDiffers, quota.ErrExceeded, quota.ErrNotFound,
+		quota.ErrTooMany,
 		mvcc.ErrCompacted, mvcc.ErrFutureRev, lease.ErrNotFound, lease.ErrExists,
 		membership.ErrRemoved, membership.ErrExists, membership.ErrNotFound, membership.ErrNotLearner, membership.ErrPeerURLExists, membership.ErrLastVoter,
 	} {
@@ -184,8 +185,8 @@ func (m *Machine) Begin() {
 	m.entryTime, m.unanswered = 0, false
 }
 
-// SetAnswered says whether a client of this member gets the responses of the group's next commands. If not, they lack their
-// records, which may be as large as the store.
+// SetAnswered says whether a client of this member is waiting for the responses to the group's next commands. If not,
+// the responses omit their records, which could be as large as the whole store.
 func (m *Machine) SetAnswered(answered bool) { m.unanswered = !answered }
 
 // Apply executes one command of the group. The returned error is a failure of this member, which must then

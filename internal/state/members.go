@@ -33,7 +33,9 @@ func (m *Machine) changeMembers(c command.MemberChange) error {
 	var err error
 	switch c.Kind {
 	case command.AddVoter, command.AddLearner, command.AddReplica:
-		err = m.members.Add(m.batch, membership.Member{ID: id, PeerURLs: c.PeerURLs, Learner: c.Kind.AddsLearner(), Replica: c.Kind == command.AddReplica})
+		err = m.members.Add(m.batch, membership.Member{
+			ID: id, PeerURLs: c.PeerURLs, Learner: c.Kind.AddsLearner(), Replica: c.Kind == command.AddReplica,
+		})
 	case command.PromoteMember:
 		err = m.members.Promote(m.batch, id)
 	case command.RemoveMember:

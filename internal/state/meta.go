@@ -51,7 +51,7 @@ type ImportedState struct {
 	Removed   []membership.ID
 	Leases    []lease.Lease
 	Auth      rbac.InitialData
-	Quotas    []quota.Quota // only from level command.Quotas on
+	Quotas    []quota.Quota // needs the level command.Quotas
 	Alarms    []*pb.AlarmMember
 	Downgrade string // target version of an enabled downgrade; empty if there is none
 }

@@ -15,7 +15,7 @@ import (
 // purgeReportsFormat is the first byte of the row that holds the reports.
 const purgeReportsFormat = 1
 
-// Purges are the purges of a cluster, and how far its members have come with them. A value is never changed.
+// Purges holds the purges of a cluster and each member's progress with them. It is immutable.
 type Purges struct {
 	Newest  uint64 // number of the newest purge; 0 if there was none
 	List    archive.Purges
@@ -24,7 +24,8 @@ type Purges struct {
 
 // Report returns the newest report of a member, or of the SQL datastore for 0. It is the zero value if there is none.
 func (p *Purges) Report(member membership.ID) command.PurgeReport {
-	if i := slices.IndexFunc(p.reports, func(r command.PurgeReport) bool { return r.Member == uint64(member) }); i >= 0 {
+	i := slices.IndexFunc(p.reports, func(r command.PurgeReport) bool { return r.Member == uint64(member) })
+	if i >= 0 {
 		return p.reports[i]
 	}
 	return command.PurgeReport{}
@@ -45,7 +46,9 @@ func (m *Machine) openPurges() (err error) {
 		row.Format(purgeReportsFormat)
 		p.Newest = row.Uvarint()
 		for range row.Count() {
-			p.reports = append(p.reports, command.PurgeReport{Purge: row.Uvarint(), Member: row.Uvarint(), Applied: row.Uvarint(), Copies: row.Texts()})
+			p.reports = append(p.reports, command.PurgeReport{
+				Purge: row.Uvarint(), Member: row.Uvarint(), Applied: row.Uvarint(), Copies: row.Texts(),
+			})
 		}
 	})
 	m.nextPurges = p
@@ -53,7 +56,8 @@ func (m *Machine) openPurges() (err error) {
 	return err
 }
 
-// applyPurge compacts the store as far as a purge needs it and records the purge. Each member carries it out afterwards.
+// applyPurge compacts the store as far as a purge needs it and records the purge. Each member carries it out
+// afterwards.
 func (m *Machine) applyPurge(op *command.Purge) (PurgeNumber, error) {
 	if rev := mvcc.Rev(op.CompactRevision); rev > max(m.writer.CompactRev(), 0) {
 		if err := m.writer.Compact(rev); err != nil {
@@ -102,7 +106,7 @@ func (m *Machine) Purged() (uint64, error) {
 	return uint64(n), err
 }
 
-// SetPurged records what Purged returns. It may be called from any goroutine.
+// SetPurged records the number that Purged returns. It may be called from any goroutine.
 func (m *Machine) SetPurged(number uint64) error {
 	b := m.engine.NewBatch()
 	defer b.Close()

@@ -28,8 +28,8 @@ func (m *Machine) countQuota() error {
 	return m.quotas.Count(tx, m.latestTime)
 }
 
-// chargePut charges the quotas for a put, or refuses it. Like chargeDelete and chargeTxn, it must be the last check before
-// the first write.
+// chargePut charges a put to the quotas, or refuses it. A charge cannot be undone, so this must be the last check
+// before the first write. The same applies to chargeDelete and chargeTxn.
 func (m *Machine) chargePut(tx *mvcc.Tx, r *pb.PutRequest) error {
 	if m.quotas.Empty() {
 		return nil

@@ -88,8 +88,8 @@ func (r *Rows) Key() []byte { return r.it.Key() }
 // Value returns the value of the current row, valid until the next call of Next.
 func (r *Rows) Value() []byte { return r.it.Value() }
 
-// Archived reports whether the current row is a large record that belongs to the archive. storage.ArchiveEnd knows the archive's
-// other rows.
+// Archived reports whether the current row is a large record that belongs to the archive. storage.ArchiveEnd knows the
+// archive's other rows.
 func (r *Rows) Archived() (bool, error) { return storage.ArchivedLarge(r.reader, r.Key()) }
 
 // Close closes the iterator and returns the error that stopped it, if any.

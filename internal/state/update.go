@@ -12,22 +12,23 @@ import (
 )
 
 const (
-	// minDeltaValueBytes is the size of the smallest value that is replicated as a delta.
+	// minDeltaValueBytes is the size of the smallest value that is replicated as a delta. A delta costs a read of the
+	// previous version, which a smaller value does not repay.
 	minDeltaValueBytes = 256
 	// keptValueBytes bounds the buffer that is kept for the value of the next update.
 	keptValueBytes = 64 << 10
 )
 
-// ErrBaseDiffers is the error of an update whose proposer has another value for the version that it replaces, so that one of the two
-// members is damaged. It is an error of the command and not of the member, because a damaged proposer would stop all others
-// for good. The consistency check finds out which member it is.
-var ErrBaseDiffers = errors.New("the members have different values for the version that this update replaces, so it was not carried out: " +
-	"run keelson doctor, and try again on another member")
+// ErrBaseDiffers means that this member and the proposer of an update have different values for the version that it
+// replaces, so one of them is damaged. It fails only the command and not the member, because otherwise one damaged
+// proposer would stop all other members for good. The consistency check finds the damaged member.
+var ErrBaseDiffers = errors.New("the members have different values for the version that this update replaces, " +
+	"so it was not carried out: run keelson doctor, and try again on another member")
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// Shrink returns an operation with the same effect that takes fewer bytes in the log, or else op itself. maxBytes bounds the keys and
-// the value of a transaction that is shrunk. Any goroutine may call it.
+// Shrink returns an operation with the same effect that takes fewer bytes in the log, or op itself if there is none. It
+// leaves a transaction alone if its keys and value exceed maxBytes. Any goroutine may call it.
 func (m *Machine) Shrink(op command.Op, maxBytes int) command.Op {
 	a, authenticated := op.(command.Authenticated)
 	if !authenticated {
@@ -38,16 +39,21 @@ func (m *Machine) Shrink(op command.Op, maxBytes int) command.Op {
 		return op
 	}
 	u, value, ok := command.UpdateOf(r)
-	if !ok || len(value) < minDeltaValueBytes || 3*len(u.Key)+len(value) > maxBytes || !m.setDelta(&u, value) {
+	if !ok || len(value) < minDeltaValueBytes || 3*len(u.Key)+len(value) > maxBytes {
 		return op
 	}
-	if a.Op = &u; authenticated {
+	if !m.setDelta(&u, value) {
+		return op
+	}
+	a.Op = &u
+	if authenticated {
 		return a
 	}
 	return a.Op
 }
 
-// setDelta completes an update if this member has the version that it replaces, and the delta saves at least half of the value.
+// setDelta fills in the Delta, Length and Sum of an update, and reports whether it did. It needs this member to have
+// the version that the update replaces, and the delta to be at most half the size of the value.
 func (m *Machine) setDelta(u *command.Update, value []byte) bool {
 	view := m.kv.View()
 	defer view.Close()
@@ -68,7 +74,8 @@ func (m *Machine) setDelta(u *command.Update, value []byte) bool {
 	return true
 }
 
-// expand returns the transaction of an update. It is valid until the next call. If its comparison fails, its put has no value.
+// expand returns the transaction that an update stands for, which is valid until the next call. If the comparison is
+// going to fail, the put has no value.
 func (m *Machine) expand(u *command.Update) (*pb.TxnRequest, error) {
 	tx := m.writer.NewTx()
 	defer tx.Abort()

@@ -46,7 +46,8 @@ func ParseDeletionKey(key []byte) (rev int64, sub int32, ok bool) {
 	return int64(^binary.BigEndian.Uint64(key[n:])), int32(^binary.BigEndian.Uint32(key[n+8:])), true
 }
 
-// ArchiveEnd reports whether a row belongs to the archive, and returns a key after which the next other row follows.
+// ArchiveEnd reports whether a row belongs to the archive. If so, a scan that wants to skip the archive's rows can
+// continue after end.
 func ArchiveEnd(key []byte) (end []byte, archived bool) {
 	switch key[0] {
 	case tableChange, tableReplaced, tableDeletion:

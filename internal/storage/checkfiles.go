@@ -19,8 +19,8 @@ import (
 // checkBufferBytes is the size of the reads with which a file is checked.
 const checkBufferBytes = 256 << 10
 
-// CheckFiles compares each block in the engine's table files with its checksum. It decompresses no rows, so it takes a fraction of
-// the time of reading them.
+// CheckFiles verifies the checksum of each block in the engine's table files. It does not decompress rows, so it is
+// much faster than reading them.
 func (e *Engine) CheckFiles() (err error) {
 	defer wrapError(&err, "check the files of the storage")
 	s, ok := e.store.(*pebbleStore)

@@ -29,8 +29,8 @@ func CheckpointPrefix(disk vfs.FS, dir string) string {
 	return disk.PathJoin(CheckpointsDir(dir), "sent-")
 }
 
-// Checkpoint is a directory with hard links to the files of an engine at one moment. It must be closed: until then, files that the
-// engine has replaced keep their disk space.
+// Checkpoint is a directory of hard links to the files that an engine had at one point in time. It must be closed:
+// until then, files that the engine has replaced still take disk space.
 type Checkpoint struct {
 	Options Options // for opening it
 	Bytes   int64   // total size of the files
@@ -114,8 +114,9 @@ func splitPieceKey(key []byte) (name string, offset int64, ok bool) {
 	return string(key[:n]), int64(binary.BigEndian.Uint64(key[n:])), true
 }
 
-// Pieces iterates over the files of a Checkpoint, decrypted. The key of a piece is the name of its file and its offset (8
-// bytes, big-endian). The last piece of each file is shorter than the others, and may be empty. One goroutine uses it.
+// Pieces iterates over the files of a Checkpoint, decrypted. The key of a piece is the name of its file and its offset
+// (8 bytes, big-endian). The last piece of each file is shorter than the others, and may be empty. One goroutine uses
+// it.
 type Pieces struct {
 	checkpoint *Checkpoint
 	names      []string // the current file and those after it
@@ -125,7 +126,8 @@ type Pieces struct {
 	err        error
 }
 
-// Pieces returns an iterator over the pieces after the one with the given key, or over all if it is empty. It must be closed.
+// Pieces returns an iterator over the pieces after the one with the given key, or over all if it is empty. It must be
+// closed.
 func (c *Checkpoint) Pieces(after []byte, pieceBytes int) *Pieces {
 	p := &Pieces{checkpoint: c, names: c.names, piece: make([]byte, pieceBytes)}
 	if name, offset, ok := splitPieceKey(after); ok {
@@ -136,7 +138,8 @@ func (c *Checkpoint) Pieces(after []byte, pieceBytes int) *Pieces {
 	return p
 }
 
-// Next moves to the next piece and reports whether there is one. It also returns false on an error, which Close returns.
+// Next moves to the next piece and reports whether there is one. It also returns false on an error, which Close
+// returns.
 func (p *Pieces) Next() bool {
 	if p.err == nil && len(p.names) > 0 {
 		p.err = p.read()
@@ -147,7 +150,7 @@ func (p *Pieces) Next() bool {
 
 func (p *Pieces) read() (err error) {
 	if p.checkpoint.space.Level() >= diskspace.Short {
-		return ErrDiskSpace // the checkpoint has to give way
+		return ErrDiskSpace // so that the checkpoint is closed and frees its space
 	}
 	name, n := p.names[0], 0
 	table := strings.HasSuffix(name, ".sst") || strings.HasSuffix(name, ".blob")
@@ -175,7 +178,8 @@ func (p *Pieces) read() (err error) {
 		return err
 	}
 	p.key, p.piece = binary.BigEndian.AppendUint64(append(p.key[:0], name...), uint64(p.offset)), p.piece[:n]
-	if p.offset += int64(n); n == cap(p.piece) {
+	p.offset += int64(n)
+	if n == cap(p.piece) {
 		return nil
 	}
 	file := p.file

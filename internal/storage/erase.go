@@ -14,9 +14,10 @@ import (
 // maxErasedBytes bounds the keys that one call of EraseVersions collects (bytes).
 const maxErasedBytes = 32 << 20
 
-// EraseVersions rewrites the table files that still hold deleted versions of keys: records, archived records, and the rows
-// with their checksums. purged selects them by the key and the revision of their row. It returns true if it has found none;
-// otherwise the caller calls it again. A version stays in the files while a View that was opened before its deletion is open.
+// EraseVersions rewrites the table files that still hold deleted versions of keys: records, archived records, and the
+// rows with their checksums. purged selects the versions by key and revision. EraseVersions returns true if it found
+// none; otherwise the caller must call it again. A version stays in the files as long as a View from before its
+// deletion is open.
 func (e *Engine) EraseVersions(ctx context.Context, purged func(user []byte, rev int64) bool) (clean bool, err error) {
 	s, ok := e.store.(*pebbleStore)
 	if !ok {
@@ -39,7 +40,9 @@ func (e *Engine) EraseVersions(ctx context.Context, purged func(user []byte, rev
 }
 
 // findDeleted returns the keys of purged rows of a table that are deleted and still in a file.
-func (s *pebbleStore) findDeleted(ctx context.Context, table byte, purged func([]byte, int64) bool) (keys [][]byte, err error) {
+func (s *pebbleStore) findDeleted(
+	ctx context.Context, table byte, purged func([]byte, int64) bool,
+) (keys [][]byte, err error) {
 	size := 0
 	var value []byte
 	err = s.scan([]byte{table}, []byte{table + 1}, func(key, row []byte) error {
@@ -48,7 +51,9 @@ func (s *pebbleStore) findDeleted(ctx context.Context, table byte, purged func([
 		}
 		user, rev, ok := versionOf(key, row)
 		if !ok {
-			return &DamagedError{Table: string(table), Key: bytes.Clone(key), Reason: "the row is not that of a version"}
+			return &DamagedError{
+				Table: string(table), Key: bytes.Clone(key), Reason: "the row is not that of a version",
+			}
 		}
 		if size >= maxErasedBytes || !purged(user, rev) {
 			return ctx.Err()
@@ -57,7 +62,8 @@ func (s *pebbleStore) findDeleted(ctx context.Context, table byte, purged func([
 			live bool
 			err  error
 		)
-		if value, live, err = s.engine.Get(key, value[:0]); err == nil && !live {
+		value, live, err = s.engine.Get(key, value[:0])
+		if err == nil && !live {
 			keys, size = append(keys, bytes.Clone(key)), size+len(key)
 		}
 		return err
@@ -74,7 +80,8 @@ func versionOf(key, row []byte) (user []byte, rev int64, ok bool) {
 		}
 		return user, rev, ok
 	}
-	if rev, _, ok = parsePositionKey(key, key[0]); !ok {
+	rev, _, ok = parsePositionKey(key, key[0])
+	if !ok {
 		return nil, 0, false
 	}
 	switch key[0] {
@@ -96,9 +103,9 @@ func skipUvarint(b []byte) []byte {
 	return b[max(n, 0):]
 }
 
-// rewrite compacts deleted rows away. It deletes them again first: Pebble does not rewrite a table of the lowest level without
-// a newer row above it, and that table holds both a row and its deletion if a view was open when it was written. This loses
-// nothing, because the key of a version is written only once.
+// rewrite removes deleted rows from the files by compacting them. If a view was open when a table of the lowest level
+// was written, that table holds both the row and its deletion, and Pebble does not rewrite it unless there is a newer
+// row above it. So rewrite deletes the rows again first. That is safe because the key of a version is never reused.
 func (s *pebbleStore) rewrite(ctx context.Context, keys [][]byte) error {
 	b := s.engine.NewBatch()
 	defer b.Close()
@@ -112,8 +119,8 @@ func (s *pebbleStore) rewrite(ctx context.Context, keys [][]byte) error {
 	return s.unlessFailed(func() error { return s.Compact(ctx, first, append(bytes.Clone(last), 0), false) })
 }
 
-// UnusedTables returns the names of the table files that are no part of the current state: replaced tables that an iterator
-// still reads or that are about to be removed, and tables that are being written.
+// UnusedTables returns the names of the table files that are not part of the current state: replaced tables that an
+// iterator still reads or that are about to be removed, and tables that are being written.
 func (e *Engine) UnusedTables() ([]string, error) {
 	s, ok := e.store.(*pebbleStore)
 	if !ok {
@@ -134,5 +141,7 @@ func (e *Engine) UnusedTables() ([]string, error) {
 	if err != nil {
 		return nil, fmt.Errorf("list tables: %w", err)
 	}
-	return slices.DeleteFunc(names, func(name string) bool { return used[name] || !strings.HasSuffix(name, ".sst") }), nil
+	return slices.DeleteFunc(names, func(name string) bool {
+		return used[name] || !strings.HasSuffix(name, ".sst")
+	}), nil
 }

@@ -46,7 +46,8 @@ func (e *Engine) Err() error { return e.failure.get() }
 
 // fail records an error of background work, with advice for the operator.
 func (e *Engine) fail(err error) {
-	if errors.Is(err, pebble.ErrCancelledCompaction) || errors.Is(err, pebble.ErrClosed) || errors.Is(err, diskspace.ErrDeferred) {
+	if errors.Is(err, pebble.ErrCancelledCompaction) || errors.Is(err, pebble.ErrClosed) ||
+		errors.Is(err, diskspace.ErrDeferred) {
 		return
 	}
 	e.failure.set(fmt.Errorf("storage stopped: %w (%s)", err, failureHint(err)))

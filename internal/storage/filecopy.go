@@ -7,7 +7,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// FileCopy writes the Pieces of another engine's checkpoint into a new directory. One goroutine uses it. It must be closed.
+// FileCopy writes the Pieces of another engine's checkpoint into a new directory. One goroutine uses it. It must be
+// closed.
 type FileCopy struct {
 	disk    vfs.FS
 	dir     string
@@ -24,8 +25,8 @@ func NewFileCopy(disk vfs.FS, dir string) (*FileCopy, error) {
 	return &FileCopy{disk: disk, dir: dir}, nil
 }
 
-// Add writes the next piece. It refuses names that no file of an engine has, and pieces that are out of order. It may change
-// the piece.
+// Add writes the next piece, and may modify it. It refuses pieces that are out of order, and file names that an engine
+// does not use.
 func (c *FileCopy) Add(key, piece []byte) (err error) {
 	defer wrapError(&err, "copy the files of the storage")
 	name, offset, ok := splitPieceKey(key)

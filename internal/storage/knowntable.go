@@ -7,7 +7,8 @@ func KnownTable(key []byte) bool {
 		return false
 	}
 	switch key[0] {
-	case tableAuthor, tableChange, tableDeletion, tableLarge, tableLease, tableMeta, tableMember, tableRecord, tableReplaced, tableRevision, tableRole, tableUser:
+	case tableAuthor, tableChange, tableDeletion, tableLarge, tableLease, tableMeta, tableMember, tableRecord,
+		tableReplaced, tableRevision, tableRole, tableUser:
 		return true
 	}
 	return false

@@ -7,12 +7,14 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 )
 
-// A large record has a row of its own in the table 'v', under its position. That table grows at its end, so Pebble has nothing to merge
-// new rows with. Where a small record would be, in 'k' and later in the archive's 'p', there is a reference:
+// A large record has its own row in the table 'v', keyed by its position. That table only grows at its end, so Pebble
+// never has to merge new rows with old ones. In the place of a small record, in 'k' and later in the archive's 'p',
+// there is a reference:
 //
 //	0x00 · rev(8) · sub(4) · head
 //
-// No record begins with 0x00, which is not a tag of protobuf. The head is the record without its value; the archive leaves it out.
+// No record begins with 0x00, which is not a valid protobuf tag. The head is the record without its value; the archive
+// omits it.
 const (
 	referenceMark = 0x00
 	referenceLen  = 1 + positionLen
@@ -57,7 +59,7 @@ func AppendReferenced(dst []byte, r Reader, reference []byte) ([]byte, error) {
 	return dst, err
 }
 
-// Resolver returns the records that rows stand for. It reuses its memory.
+// Resolver follows references to large records. It reuses its buffer.
 type Resolver struct{ large []byte }
 
 // Record returns stored, or the large record that it refers to, which is valid until the next call.
@@ -69,8 +71,8 @@ func (v *Resolver) Record(r Reader, stored []byte) (record []byte, err error) {
 	return v.large, err
 }
 
-// GetRecord appends one version of a user's key to dst, whether it is small or large. ok is false if it does not exist, also if it
-// is removed during the call.
+// GetRecord appends one version of a user's key to dst, whether it is small or large. ok is false if the version does
+// not exist or is removed during the call.
 func GetRecord(r Reader, user string, rev int64, sub int32, dst []byte) (val []byte, ok bool, err error) {
 	var space [128]byte
 	val, ok, err = r.Get(AppendRecordKey(space[:0], user, rev, sub), dst)
@@ -101,7 +103,8 @@ func (i *Iter) SeekLiveLarge() bool {
 	return ok && i.SeekGE(AppendLargeKey(nil, rev, sub))
 }
 
-// SetLargeRecord writes one version of a user's key as a large record and a reference to it. head is the record without its value.
+// SetLargeRecord writes one version of a user's key as a large record and a reference to it. head is the record without
+// its value.
 func (b *Batch) SetLargeRecord(user string, rev int64, sub int32, head, record []byte) {
 	op := b.b.SetDeferred(recordKeyLen(user), referenceLen+len(head))
 	putRecordKey(op.Key, user, rev, sub)

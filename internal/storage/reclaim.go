@@ -12,7 +12,8 @@ import (
 	"github.com/keelson-db/keelson/internal/storage/diskspace"
 )
 
-// reclaimStepBytes is the size of the table files that one step of Reclaim rewrites (bytes). A step needs that much free space.
+// reclaimStepBytes is the size of the table files that one step of Reclaim rewrites (bytes). Larger steps mean fewer
+// compactions, but each step needs this much free space on a disk that may be nearly full.
 const reclaimStepBytes = 16 << 20
 
 // Table identifies a table of the engine by the first byte of its keys.
@@ -49,9 +50,9 @@ func (e *Engine) FileBytes(tables ...Table) (sum int64, err error) {
 	return sum, nil
 }
 
-// Reclaim frees the space of the rows that were deleted from tables, except for those that an open View can read. The error
-// wraps ErrDiskSpace if there was no room to rewrite some of the files; the others are rewritten nevertheless. Reclaim must have
-// returned before Close is called.
+// Reclaim frees the space of the rows that were deleted from tables, except for those that an open View can read. The
+// error wraps ErrDiskSpace if there was no room to rewrite some of the files; the others are rewritten nevertheless.
+// Reclaim must have returned before Close is called.
 func (e *Engine) Reclaim(ctx context.Context, tables ...Table) error {
 	if err := e.Flush(); err != nil {
 		return err
@@ -100,11 +101,14 @@ func (s *pebbleStore) stepEnds(lower, upper []byte) (ends [][]byte, err error) {
 		return nil, fmt.Errorf("list tables: %w", err)
 	}
 	files := slices.Concat(levels...)
-	slices.SortFunc(files, func(a, b pebble.SSTableInfo) int { return bytes.Compare(a.Largest.UserKey, b.Largest.UserKey) })
+	slices.SortFunc(files, func(a, b pebble.SSTableInfo) int {
+		return bytes.Compare(a.Largest.UserKey, b.Largest.UserKey)
+	})
 	var size uint64
 	for _, f := range files {
 		size += f.Size
-		if end := f.Largest.UserKey; size >= reclaimStepBytes && bytes.Compare(lower, end) < 0 && bytes.Compare(end, upper) < 0 {
+		end := f.Largest.UserKey
+		if size >= reclaimStepBytes && bytes.Compare(lower, end) < 0 && bytes.Compare(end, upper) < 0 {
 			ends, lower, size = append(ends, end), end, 0
 		}
 	}

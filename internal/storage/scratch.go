@@ -67,8 +67,8 @@ func (e *Engine) Scratch(need int64) (*Scratch, error) {
 }
 
 // CheckDiskSpace checks whether need bytes fit on the disk of dir and leave reserve bytes free, or as much as keeps the
-// disk from being short if that is less. If not, the error wraps ErrDiskSpace. It returns nil if the system does not report the
-// free space.
+// disk from being short if that is less. If not, the error wraps ErrDiskSpace. It returns nil if the system does not
+// report the free space.
 func CheckDiskSpace(disk vfs.FS, dir string, need, reserve int64) error {
 	usage, err := disk.GetDiskUsage(dir)
 	if errors.Is(err, vfs.ErrUnsupported) {

@@ -12,11 +12,14 @@ import (
 )
 
 const (
-	// lopsided is from how many times the size of the new records on the old ones that are merged with them count as waste.
-	lopsided = 4
+	// A compaction that rewrites many old records to merge a few new ones is wasted work. It counts as waste once the
+	// old records outweigh the new ones by this factor.
+	wasteRatio = 4
 	// minSettleBytes is the waste below which Settle does nothing (bytes).
 	minSettleBytes = 16 << 20
-	// settleFiles is after how many flushed files Settle looks for those that can leave level 0 (count).
+	// settleFiles is how many files are flushed between two searches for files that can leave level 0 (count). Each
+	// search lists the tables, and it must come well before level 0 has the 500 files at which Pebble starts rewriting
+	// them.
 	settleFiles = 64
 )
 
@@ -26,7 +29,7 @@ func (e *Engine) countWaste(i pebble.CompactionInfo) {
 	if i.Err != nil || len(i.Input) < 2 || i.Input[0].Level != 0 || i.Output.Level == lowest {
 		return
 	}
-	if old := recordBytes(i.Input[1]); old > lopsided*recordBytes(i.Input[0]) {
+	if old := recordBytes(i.Input[1]); old > wasteRatio*recordBytes(i.Input[0]) {
 		e.waste.Add(old)
 	}
 }
@@ -41,8 +44,8 @@ func recordBytes(l pebble.LevelInfo) (sum int64) {
 	return sum
 }
 
-// Settle moves files down that Pebble would leave in its way where large records outweigh the others. It is called regularly, by one
-// goroutine, and must have returned before Close is called.
+// Settle moves files to lower levels, to keep compactions cheap in a store that consists mostly of large records. One
+// goroutine should call it regularly, and the call must have returned before Close is called.
 func (e *Engine) Settle(ctx context.Context) error {
 	s, ok := e.store.(*pebbleStore)
 	if !ok {
@@ -57,10 +60,12 @@ func (e *Engine) Settle(ctx context.Context) error {
 	return e.settleRecords(ctx)
 }
 
-// settleRecords moves the records to the lower levels, if leaving them has already cost as much as that.
+// settleRecords moves the records to the lower levels once the compaction work wasted on them exceeds the cost of
+// moving them.
 //
-// Pebble makes room in a level by moving down the files that overlap least, which are those of large records. So the
-// references to them collect in the level below 0, where each flush adds few and each compaction rewrites all.
+// Pebble makes room in a level by moving down the files that overlap least, which are those of large records. The
+// references to them therefore pile up in the level below 0, where each compaction rewrites all of them to add the few
+// from the latest flushes.
 func (e *Engine) settleRecords(ctx context.Context) error {
 	size, err := e.FileBytes(Records)
 	if err != nil || e.waste.Load() < max(size, minSettleBytes) {
@@ -72,7 +77,8 @@ func (e *Engine) settleRecords(ctx context.Context) error {
 
 // settleLarge moves the files of large records that overlap no others out of level 0, which rewrites nothing.
 //
-// Pebble leaves them there until there are 500. From then on it compacts level 0 after each flush, and rewrites them.
+// Pebble leaves such files in level 0 until there are 500. After that it compacts level 0 after each flush, and
+// rewrites them.
 func (s *pebbleStore) settleLarge(ctx context.Context) error {
 	levels, err := s.SSTables(pebble.WithKeyRangeFilter(LargeRecords.Bounds()))
 	if err != nil {
@@ -82,7 +88,8 @@ func (s *pebbleStore) settleLarge(ctx context.Context) error {
 	for _, f := range levels[0] {
 		first, last := f.Smallest.UserKey, f.Largest.UserKey
 		overlaps := func(other pebble.SSTableInfo) bool {
-			return other.FileNum != f.FileNum && bytes.Compare(other.Smallest.UserKey, last) <= 0 && bytes.Compare(first, other.Largest.UserKey) <= 0
+			return other.FileNum != f.FileNum && bytes.Compare(other.Smallest.UserKey, last) <= 0 &&
+				bytes.Compare(first, other.Largest.UserKey) <= 0
 		}
 		if slices.ContainsFunc(all, overlaps) {
 			continue

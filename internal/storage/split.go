@@ -8,14 +8,16 @@ import (
 )
 
 const (
-	// splitTolerance is by which fraction of a part's size a boundary may be off: 1/splitTolerance.
+	// splitTolerance lets a boundary be off by 1/splitTolerance of a part's size. More even parts would need a longer
+	// search.
 	splitTolerance = 16
 	// maxSplitKeyLen bounds the search for a boundary among keys with a long common prefix (bytes).
 	maxSplitKeyLen = 256
 )
 
-// SplitRecords divides the records into at most maxParts ranges of similar size in the engine's files, of about minBytes or more. It
-// returns their ascending bounds, from the start of the table to its end. All versions of a key are in one range.
+// SplitRecords divides the records into at most maxParts ranges of similar size in the engine's files, of about
+// minBytes or more. It returns their ascending bounds, from the start of the table to its end. All versions of a key
+// are in one range.
 func (e *Engine) SplitRecords(maxParts int, minBytes int64) (bounds [][]byte, err error) {
 	total, err := e.FileBytes(Records)
 	if err != nil {
@@ -44,7 +46,8 @@ func (e *Engine) SplitRecords(maxParts int, minBytes int64) (bounds [][]byte, er
 	return append(bounds, upper), nil
 }
 
-// keyAtOffset returns a key before which the records take about offset bytes of the files. It bisects one byte of the key after another.
+// keyAtOffset returns a key such that the records before it take about offset bytes in the files. It builds the key
+// byte by byte, with a binary search for each.
 func (e *Engine) keyAtOffset(offset, tolerance int64) ([]byte, error) {
 	start, _ := Records.Bounds()
 	key := bytes.Clone(start)

@@ -12,7 +12,7 @@ import (
 const stallTimeout = 5 * time.Second
 
 const (
-	// sameOperation is how much the beginning of an operation may differ between two reports.
+	// sameOperation is how far apart the start times in two reports may be for them to count as the same operation.
 	sameOperation = time.Second
 	// maxSuspects limits the files whose last slow operation is remembered (count).
 	maxSuspects = 1024

@@ -135,7 +135,8 @@ func (a *Archive) Keeps(key string, rev, time, behind int64) bool {
 	}
 	k := find(a.keepers, key)
 	wanted := k.Keep > 0 && time != 0
-	if full := a.room.Load() == 0 || behind*(a.added/max(a.passed, 1)) > a.Limit(); !wanted || !full {
+	full := a.room.Load() == 0 || behind*(a.added/max(a.passed, 1)) > a.Limit()
+	if !wanted || !full {
 		a.passed++
 		if wanted {
 			return true
@@ -156,7 +157,8 @@ type Replaced struct {
 	Time   int64 // when it was written, as in storage.Revision
 	Author uint32
 	Record []byte
-	// LargeBytes, for Add, replaces Record by the size of a large record. The archive refers to it, and removes it in the end.
+	// LargeBytes is the size of a large record, which Add takes instead of Record. The archive then stores only a
+	// reference, and deletes the record when it removes the change.
 	LargeBytes int
 }
 
@@ -168,7 +170,8 @@ func (a *Archive) Add(b *storage.Batch, at Position, change storage.Revision, ol
 		size += int64(len(old.Record) + old.LargeBytes)
 		row := binary.AppendUvarint(make([]byte, 0, 32+len(old.Record)), uint64(old.Time))
 		row = append(binary.AppendUvarint(row, uint64(old.Author)), old.Record...)
-		if change.Holds = old.LargeBytes > 0; change.Holds {
+		change.Holds = old.LargeBytes > 0
+		if change.Holds {
 			row = storage.AppendReference(row, change.PrevRev, change.PrevSub)
 		}
 		b.Set(storage.AppendReplacedKey(nil, at.Rev, at.Sub), row)

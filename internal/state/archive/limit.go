@@ -6,18 +6,18 @@ import (
 	"github.com/keelson-db/keelson/internal/storage"
 )
 
-// SetRoom limits the archive to the bytes that the disk can spare, if that is less than the policy allows. Expire removes the
-// excess. It is safe for concurrent use.
+// SetRoom limits the archive to the bytes that the disk can spare, if that is less than the policy allows. Expire
+// removes the excess. It is safe for concurrent use.
 func (a *Archive) SetRoom(bytes int64) { a.room.Store(max(bytes, 0)) }
 
 // Limit returns the size above which the oldest changes are removed (bytes). It is safe for concurrent use.
 func (a *Archive) Limit() int64 { return min(a.room.Load(), a.maxBytes) }
 
-// Dropped returns the size of all changes that were removed since Open. It is safe for concurrent use.
+// Dropped returns the total size of the changes that were removed since Open. It is safe for concurrent use.
 func (a *Archive) Dropped() int64 { return a.dropped.Load() }
 
-// clear removes all changes. Unlike removing them one by one, this needs next to no disk space: some bytes for each
-// large record.
+// clear removes all changes with range deletions. Unlike removing them one by one, this needs almost no disk space:
+// only a few bytes for each large record.
 func (a *Archive) clear() error {
 	newest, err := newestRev(a.engine)
 	if err != nil {

@@ -10,8 +10,8 @@ import (
 )
 
 const (
-	// MaxPurges is the number of purges that a cluster remembers separately. Beyond it, the two oldest count as one purge of
-	// their common prefix.
+	// MaxPurges is the number of purges that a cluster remembers separately. Beyond it, the two oldest are merged into
+	// one purge of their common prefix, which covers more keys than either did.
 	MaxPurges = 1024
 	// MaxPurgeKeyBytes is the maximum length of the key or prefix of a purge (bytes).
 	MaxPurgeKeyBytes = 4096
@@ -19,7 +19,7 @@ const (
 	purgesFormat = 1
 )
 
-// Purge says that no member may keep the changes of some keys up to a revision, which is compacted.
+// Purge requires every member to remove the changes of some keys up to the revision Rev, which is compacted.
 type Purge struct {
 	Key    string
 	Prefix bool // all keys that begin with Key
@@ -66,9 +66,11 @@ func (list Purges) Rev() int64 {
 	return list[len(list)-1].Rev
 }
 
-// With returns a copy of the list with another purge, and without the purges that it includes.
+// With returns a copy of the list with next appended and without the purges that next includes.
 func (list Purges) With(next Purge) Purges {
-	list = slices.DeleteFunc(slices.Clone(list), func(p Purge) bool { return next.Has(p.Key) && (next.Prefix || !p.Prefix) })
+	list = slices.DeleteFunc(slices.Clone(list), func(p Purge) bool {
+		return next.Has(p.Key) && (next.Prefix || !p.Prefix)
+	})
 	if len(list) == MaxPurges {
 		first, second := list[0].Key, list[1].Key
 		n := 0
@@ -119,7 +121,8 @@ func (list Purges) incomplete(lo, hi string, from int64) (all bool, keys []strin
 	return false, keys
 }
 
-// Purge removes purged changes from a position on. It examines at most maxRows changes and returns where to continue, or done.
+// Purge removes purged changes, starting at the position from. It examines at most maxRows changes, and returns either
+// the position at which to continue or done.
 func (a *Archive) Purge(list Purges, from Position, maxRows int) (next Position, done bool, err error) {
 	b := a.engine.NewBatch()
 	defer b.Close()

@@ -8,13 +8,15 @@ import (
 const (
 	// secretsResource is the name under which a Kubernetes API server stores secrets below its root.
 	secretsResource = "/secrets/"
-	// maxSecretRoots is the number of prefixes up to which the archive records for each API server separately that its secrets
-	// are missing (count). Beyond it, the history of all keys of the same retention counts as incomplete.
+	// maxSecretRoots limits the prefixes for which the archive separately records that secrets are missing (count).
+	// Each API server needs one. Beyond the limit, the history of all keys with the same retention counts as
+	// incomplete.
 	maxSecretRoots = 1024
 )
 
-// secretsPrefix returns ROOT/secrets/ for the key of a Kubernetes secret, which is ROOT/secrets/NAMESPACE/NAME with any root
-// that --etcd-prefix can name. Below the two usual roots, the rest of the key does not matter.
+// secretsPrefix returns ROOT/secrets/ if key is that of a Kubernetes secret. Such a key has the form
+// ROOT/secrets/NAMESPACE/NAME, where ROOT is the API server's --etcd-prefix. Under the two usual roots, every key below
+// secrets/ counts.
 func secretsPrefix(key string) (prefix string, ok bool) {
 	root, rest, found := strings.Cut(key, secretsResource)
 	if !found || key[0] != '/' || !strings.Contains(rest, "/") && root != "/registry" && root != "/kubernetes.io" {
@@ -23,8 +25,8 @@ func secretsPrefix(key string) (prefix string, ok bool) {
 	return key[:len(key)-len(rest)], true
 }
 
-// skipsSecret reports whether a change is that of a Kubernetes secret that no retention asks for by name. If so, it records
-// that the history of these secrets is incomplete.
+// skipsSecret reports whether a change belongs to a Kubernetes secret that no retention explicitly names. If so, it
+// records that the history of these secrets is incomplete.
 func (a *Archive) skipsSecret(key string, rev int64) bool {
 	prefix, ok := secretsPrefix(key)
 	if !ok || slices.ContainsFunc(a.retentions, func(r Retention) bool {

@@ -48,7 +48,8 @@ func (v *View) Complete(key string, from int64) bool {
 // Incomplete returns which keys from lo to before hi have no complete history from a revision on: all of them, or those with
 // some prefixes, among which are single keys that were purged. An empty hi means no end.
 func (v *View) Incomplete(lo, hi string, from int64) (all bool, prefixes []string) {
-	if all, prefixes = v.purges.incomplete(lo, hi, from); all {
+	all, prefixes = v.purges.incomplete(lo, hi, from)
+	if all {
 		return true, nil
 	}
 	for _, k := range v.floors {

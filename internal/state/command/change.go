@@ -14,7 +14,7 @@ const (
 	AddLearner    ChangeKind = 2
 	PromoteMember ChangeKind = 3
 	RemoveMember  ChangeKind = 4
-	AddReplica    ChangeKind = 5 // from the level ReadReplicas on
+	AddReplica    ChangeKind = 5 // needs the level ReadReplicas
 )
 
 // AddsLearner reports whether a change adds a member that raft treats as a learner.

@@ -19,16 +19,16 @@ const HashedEpochs = 3
 // Authors is the level from which on entries have a time, commands their author, and the state keeps both.
 const Authors = 4
 
-// Purges is the level from which on the past versions of keys can be purged.
+// Purges is the first level at which the past versions of keys can be purged.
 const Purges = 5
 
-// Quotas is the level from which on prefixes and users can have quotas.
+// Quotas is the first level at which prefixes and users can have quotas.
 const Quotas = 6
 
-// LargeRecords is the level from which on large records are stored apart from their keys.
+// LargeRecords is the first level at which large records are stored apart from their keys.
 const LargeRecords = 6
 
-// ReadReplicas is the level from which on a learner can be a read replica.
+// ReadReplicas is the first level at which a learner can be a read replica.
 const ReadReplicas = 6
 
 // levelOf returns the level that introduced a kind of command.

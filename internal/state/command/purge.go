@@ -6,17 +6,18 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 )
 
-// Purge makes every member remove the compacted versions of some keys. Body: key, 1 for a prefix and otherwise 0, compact
-// revision.
+// Purge makes every member remove the compacted versions of some keys. Body: key, 1 for a prefix and otherwise 0,
+// compact revision.
 type Purge struct {
 	Key    string
 	Prefix bool // all keys that begin with Key
-	// CompactRevision is the revision at which the store is compacted first, unless it is compacted that far.
+	// CompactRevision is the revision to which the store is compacted first, unless it already is.
 	CompactRevision int64
 }
 
-// PurgeReport says that the files of a member hold nothing of a purge or of an earlier one. The zero value changes nothing: a
-// member proposes it when its raft log needs an append. Body: purge, member, applied index, number of copies, copies.
+// PurgeReport states that a member's files no longer hold any data that a purge, or an earlier one, has removed. The
+// zero value changes nothing: a member proposes it when it needs to cause an append to its raft log. Body: purge,
+// member, applied index, number of copies, copies.
 type PurgeReport struct {
 	Purge   uint64   // purges are numbered from 1
 	Member  uint64   // 0 for a SQL datastore

@@ -68,7 +68,10 @@ func decodeRow(id ID, row *storage.RowReader) (m Member, removed bool) {
 	if kind == rowRemoved {
 		return Member{ID: id}, true
 	}
-	m = Member{ID: id, Learner: kind != rowVoter, Replica: kind == rowReplica, Name: row.Text(), PeerURLs: row.Texts(), ClientURLs: row.Texts()}
+	m = Member{
+		ID: id, Learner: kind != rowVoter, Replica: kind == rowReplica, Name: row.Text(), PeerURLs: row.Texts(),
+		ClientURLs: row.Texts(),
+	}
 	if format == rowFormatV1 {
 		return m, false
 	}

@@ -8,14 +8,16 @@ import (
 )
 
 const (
-	// recentReadSlots is the number of records that recentReads holds at most.
+	// recentReadSlots is the maximum number of records in recentReads. It should cover the updates that are in flight
+	// at once; together with maxRecentReadBytes it bounds the cache to 16 MiB.
 	recentReadSlots = 256
 	// maxRecentReadBytes is the size of the largest record that it holds (bytes).
 	maxRecentReadBytes = 64 << 10
 )
 
-// recentReads holds the records that CurrentValue has read from the engine, until their keys change. An update needs the version
-// that it replaces up to three times: when it is proposed, when it is applied, and for watchers. It is safe for concurrent use.
+// recentReads caches the records that CurrentValue has read from the engine, until their keys change. An update needs
+// the version that it replaces up to three times: when it is proposed, when it is applied, and for watchers. It is safe
+// for concurrent use.
 type recentReads [recentReadSlots]atomic.Pointer[recentRead]
 
 type recentRead struct {
@@ -38,13 +40,15 @@ func (r *recentReads) take(at Pos) []byte {
 	return read.record
 }
 
-// CurrentValue returns the value of a live key and the revision of its last change, including the command's own changes. The caller
-// must not change the value. If the key is changed soon, watchers get this value as the previous one without another read.
+// CurrentValue returns the value of a live key and the revision of its last change, including the command's own
+// changes. The caller must not change the value. If the key is changed soon, watchers get this value as the previous
+// one without another read.
 func (t *Tx) CurrentValue(key []byte) (value []byte, mod Rev, ok bool, err error) {
 	return t.w.s.currentValue(t.w.tree.root, key)
 }
 
-// CurrentValue is like Tx.CurrentValue, which does not read the same version again soon afterwards.
+// CurrentValue is like Tx.CurrentValue. It caches the record, so a transaction that soon needs the same version does
+// not read it again.
 func (v *View) CurrentValue(key []byte) (value []byte, mod Rev, ok bool, err error) {
 	return v.s.currentValue(v.p.root, key)
 }
@@ -60,12 +64,14 @@ func (s *Store) currentValue(root *node, key []byte) (value []byte, mod Rev, ok 
 	}
 	r, ok := decodeRecord(kv)
 	if !ok {
-		return nil, 0, false, &storage.DamagedError{Table: "records", Key: bytes.Clone(key), Reason: "the record cannot be read"}
+		return nil, 0, false, &storage.DamagedError{
+			Table: "records", Key: bytes.Clone(key), Reason: "the record cannot be read",
+		}
 	}
 	return r.value, it.Mod, true, nil
 }
 
-// rememberedRecord is itemRecord through recentReads.
+// rememberedRecord is like itemRecord, but uses and fills recentReads.
 func (s *Store) rememberedRecord(it *Item) ([]byte, error) {
 	slot := s.recentReads.slot(it.Pos())
 	if read := slot.Load(); read != nil && read.at == it.Pos() {

@@ -6,7 +6,8 @@
 // the change at each position, so history is read in order and the cost of a compaction depends on what it
 // removes, not on what is stored.
 //
-// A large record is stored under its position instead, with a reference under its key (large.go). Open and GC do not read it.
+// A large record is stored under its position instead, with a reference under its key (large.go). Open and GC do not
+// read it.
 //
 // The metadata of live keys is also in memory: a copy-on-write B+tree of Items that counts the keys under
 // each node. It answers counts, limits, compares and the lookup of the previous version without the engine.

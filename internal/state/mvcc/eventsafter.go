@@ -21,8 +21,8 @@ func (s *Store) EventsAfter(after Rev, max int, buf []*Event) (events []*Event, 
 type EventLimits struct {
 	Events int
 	Bytes  int // of their records
-	// Wants reports whether the caller needs the events of a key; nil wants all. The others are left out if they would have to be read
-	// from the engine. The key is valid only during the call.
+	// Wants reports whether the caller needs the events of a key; nil means all keys. Unwanted events are skipped only
+	// if they would have to be read from the engine. The key is valid only during the call.
 	Wants func(key string) bool
 }
 
@@ -35,10 +35,12 @@ type eventRead struct {
 	cut     bool // there are more changes
 }
 
-// endsBefore reports whether the read ends before a change of a revision, and otherwise moves on to that. It never splits a revision.
+// endsBefore reports whether the read must end before a change at the revision next. If not, it advances to that
+// revision. A read never ends within a revision.
 func (r *eventRead) endsBefore(next Rev) bool {
 	full := r.left.Events <= 0 || r.left.Bytes <= 0 || r.skipped >= maxSkippedChanges
-	if r.cut = full && r.last != 0 && r.last != next; !r.cut {
+	r.cut = full && r.last != 0 && r.last != next
+	if !r.cut {
 		r.last = next
 	}
 	return r.cut

@@ -9,8 +9,9 @@ const (
 	slotInUse = 1 << 31
 )
 
-// eventSlots leads from an item to its event without a pointer in the item. Events take the slots of a circular table in the order of
-// the ring, and leave them in that order. One goroutine at a time adds and removes; any may get.
+// eventSlots maps an item to its event, so that the item needs no pointer. Events occupy the slots of a circular table
+// in the order of the ring, and free them in the same order. Only one goroutine at a time may add and remove; any may
+// call get.
 type eventSlots struct {
 	table       atomic.Pointer[[]atomic.Pointer[Event]]
 	oldest, end uint32 // the numbers of the slots in use, which wrap around
@@ -26,14 +27,14 @@ func (s *eventSlots) get(it *Item) *Event {
 	if slot == 0 {
 		return nil
 	}
-	// The slot may have passed to a later event meanwhile.
+	// A later event may have reused the slot meanwhile.
 	if e := slotAt(*s.table.Load(), slot).Load(); e != nil && e.Pos == it.Pos() {
 		return e
 	}
 	return nil
 }
 
-// add links the event of a put with its item, before that becomes visible.
+// add links the event of a put to its item. It must be called before the item becomes visible to readers.
 func (s *eventSlots) add(e *Event, it *Item) {
 	table := s.table.Load()
 	if table == nil || int(s.end-s.oldest) == len(*table) {

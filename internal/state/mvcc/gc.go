@@ -202,9 +202,9 @@ func (s *Store) gcRows(b *storage.Batch, maxKeys int) (removed int, bytes int64,
 	return len(c.deleted), bytes, end, nil
 }
 
-// archiveChange adds a change that GC passes for the first time to the archive, with the version that it replaced. A version
-// that was replaced within its own revision was never visible, and is left out. held reports that the archive has taken over a
-// large record, which stays where it is.
+// archiveChange adds a change that GC passes for the first time to the archive, with the version that it replaced. A
+// version that was replaced within its own revision was never visible, and is left out. held reports that the archive
+// now owns a large record, so the caller must not delete it.
 func (s *Store) archiveChange(b *storage.Batch, row Row, old recordSize, kept bool) (held bool, err error) {
 	c, at := &s.gc, archive.Position{Rev: int64(row.Pos.Rev), Sub: row.Pos.Sub}
 	if row.Pos.Rev <= c.archived || !c.archive.Keeps(unsafeString(row.Key), at.Rev, row.Time, int64(c.newest-row.Pos.Rev)) {
@@ -218,9 +218,13 @@ func (s *Store) archiveChange(b *storage.Batch, row Row, old recordSize, kept bo
 	var replaced *archive.Replaced
 	if kept && row.Prev.Rev < row.Pos.Rev {
 		replaced = &archive.Replaced{Time: old.time, Author: old.author}
-		if held = old.large; held {
+		held = old.large
+		if held {
 			replaced.LargeBytes = int(old.len)
-		} else if replaced.Record = s.pub.Load().hist.replacedRecord(row.Pos); replaced.Record == nil {
+		} else {
+			replaced.Record = s.pub.Load().hist.replacedRecord(row.Pos)
+		}
+		if !held && replaced.Record == nil {
 			if replaced.Record, _, err = s.readRecord(unsafeString(row.Key), row.Prev, 0); err != nil {
 				return false, err
 			}

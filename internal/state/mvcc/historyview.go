@@ -40,10 +40,9 @@ func NewHistoryView(r storage.Reader) (*HistoryView, error) {
 // Rows yields all rows in the order of history. It stops at the first error of yield and returns it.
 func (v *HistoryView) Rows(yield func(Row) error) error { return eachRow(v.r, -1, v.Rev, yield) }
 
-// Records yields records in the order in which the engine's tables store them, without tombstones and large records. It is
-// much faster than Value, with fewer guarantees: records may be missing, may come twice, or may have been
-// deleted already, and none is compared with its checksum. It stops at the first error of yield and returns
-// it.
+// Records yields records in the order in which the engine's tables store them, without tombstones and large records. It
+// is much faster than Value, with fewer guarantees: records may be missing, may come twice, or may have been deleted
+// already, and none is compared with its checksum. It stops at the first error of yield and returns it.
 func (v *HistoryView) Records(yield func(at Pos, record []byte) error) error {
 	lower, upper := span{kind: spanFrom}.bounds()
 	return v.r.ScanTables(lower, upper, func(key, record []byte) error {

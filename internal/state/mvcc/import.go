@@ -31,8 +31,8 @@ func AppendImportedKey(dst []byte, at Pos, tombstone bool, value []byte) (key []
 // IsLarge reports whether a record is long enough to be stored apart from its key, where the feature level allows that.
 func IsLarge(record []byte) bool { return len(record) >= largeRecordBytes }
 
-// AppendImportedReference appends what the row of an imported record holds if the record is stored as a large one. key is the result
-// of AppendImportedKey.
+// AppendImportedReference appends the reference that replaces an imported record in its row when the record is stored
+// as a large one. key is the result of AppendImportedKey.
 func AppendImportedReference(dst, key, record []byte) ([]byte, error) {
 	_, rev, sub, isRecord := storage.SplitRecordKey(key)
 	r, ok := decodeRecord(record)

@@ -5,19 +5,20 @@ import (
 	"unsafe"
 )
 
-// Item is the metadata of a live key in the index. It is immutable except for the slot of its event, and a length that is learned later.
+// Item is the metadata of a live key in the index. It is immutable except for slot and record.
 //
-// The key follows the struct in the same allocation, so an Item is never copied. It must have no pointers: each cycle of Go's
-// collector marks all items, but need not read them.
+// The key follows the struct in the same allocation, so an Item must never be copied. It must not contain pointers
+// either: Go's garbage collector then marks the items in each cycle without having to scan them.
 type Item struct {
 	Create, Mod Rev
 	Version     int64
 	Lease       int64
 	Sub         int32
 	keyLen      uint32
-	// slot finds the event that holds the newest record while it is in the ring, and is 0 afterwards: see eventSlots.
+	// slot locates the item's event while that is in the ring, and is 0 afterwards; see eventSlots.
 	slot atomic.Uint32
-	// record has the length of the record, or 0 while that is not known, and largeBit if the record is known to be a large one.
+	// record holds the length of the record, or 0 while that is unknown. largeBit is set if the record is known to be
+	// large.
 	record atomic.Uint32
 }
 
@@ -45,7 +46,7 @@ func (it *Item) keyBytes() []byte {
 	return unsafe.Slice((*byte)(unsafe.Add(unsafe.Pointer(it), unsafe.Sizeof(*it))), it.keyLen)
 }
 
-// Key returns the key. It keeps the item in memory.
+// Key returns the key. The string shares the item's memory and keeps it alive.
 func (it *Item) Key() string { return unsafeString(it.keyBytes()) }
 
 const largeBit = 1 << 31

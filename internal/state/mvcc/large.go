@@ -8,12 +8,12 @@ import (
 	"github.com/keelson-db/keelson/internal/storage"
 )
 
-// largeRecordBytes is the default size from which a record is stored apart from its key (bytes). A range reads such a record with a
-// lookup of its own, which costs more than merging a smaller one saves.
+// largeRecordBytes is the default size at which a record is stored apart from its key (bytes). That saves rewriting it
+// in compactions, but a range needs a separate lookup for it. For smaller records the lookup costs more than it saves.
 const largeRecordBytes = 2 << 10
 
-// SeparateLargeRecords makes later writes store large records apart from their keys, in a format that older releases cannot read.
-// Only the goroutine that writes may call it.
+// SeparateLargeRecords makes later writes store large records apart from their keys, in a format that older releases
+// cannot read. Only the goroutine that writes may call it.
 func (s *Store) SeparateLargeRecords() {
 	s.largeFrom = cmp.Or(s.opts.LargeRecordBytes, largeRecordBytes)
 }
@@ -31,14 +31,17 @@ func (w *Writer) setRecord(e *Event, record []byte) (large bool) {
 	return true
 }
 
-// minRun is the number of large records in the order in which they were written from which an iterator reads the next ones.
+// minRun is how many large records must be read in the order in which they were written before the fetcher switches
+// from lookups to an iterator. Opening the iterator pays off only if the run continues.
 const minRun = 4
 
-// largeRecord returns the record of a large item, which is valid until the next call. Records that were written in key order are
-// neighbors in their table, where a step of an iterator costs a fraction of a lookup.
+// largeRecord returns the record of a large item, which is valid until the next call. Records that were written in key
+// order are neighbors in their table, where a step of an iterator costs a fraction of a lookup.
 func (f *fetcher) largeRecord(it *Item) (record []byte, err error) {
 	at, last := it.Pos(), f.lastLarge
-	if f.lastLarge, f.inRun = at, f.inRun+1; at != (Pos{last.Rev, last.Sub + 1}) && at != (Pos{last.Rev + 1, 0}) {
+	f.lastLarge = at
+	f.inRun++
+	if at != (Pos{last.Rev, last.Sub + 1}) && at != (Pos{last.Rev + 1, 0}) {
 		f.inRun = 0
 	}
 	if f.inRun >= minRun {
@@ -57,7 +60,7 @@ func (f *fetcher) largeRecord(it *Item) (record []byte, err error) {
 	return f.large.Record(f.stored, f.want)
 }
 
-// readVersion is readRecord with one lookup less if the record is known to be large.
+// readVersion is like readRecord, but saves a lookup if the record is known to be large.
 func (s *Store) readVersion(key string, at Pos, large bool, pad int) (buf []byte, ok bool, err error) {
 	if large {
 		return s.readLarge(at, pad)

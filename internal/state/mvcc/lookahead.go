@@ -10,22 +10,24 @@ import (
 )
 
 const (
-	// keysPerWindowRow is the number of live keys for each change in a window of lookAhead. A block of the revision index has about
-	// a hundred rows, so scattered changes share a block that is read. A change in the window takes 36 bytes.
+	// keysPerWindowRow limits a window of lookAhead to one change per this many live keys. A block of the revision
+	// index has about a hundred rows, so at this density even scattered changes share the blocks that are read. A
+	// larger window reads fewer blocks, but takes 36 bytes of memory per change.
 	keysPerWindowRow = 8
 	// minWindowRows is the full size of the window in a small store (changes).
 	minWindowRows = 1 << 14
-	// lookAheadRows is how many rows a step of GC reads to prepare a window (count). It is also the size of a pass's first window,
-	// because a write that exceeds the quota waits only briefly for space.
+	// lookAheadRows is how many rows one step of GC reads to prepare a window (count). It is also the size of the first
+	// window of a pass, which is small so that GC frees space early: a write that exceeds the quota waits only briefly.
 	lookAheadRows = 1024
-	// windowGrowth is the ratio of a window to the one before, until it has its full size.
+	// windowGrowth is the factor by which each window is larger than the previous one, up to the full size.
 	windowGrowth = 4
 )
 
-// lookAhead finds out which versions the next changes of a GC pass have replaced. Their rows are scattered over the revision index,
-// and reading one alone decompresses a whole block. So it reads a window of changes, and then these rows in the order of the index.
+// lookAhead finds the versions that the next changes of a GC pass have replaced. Their rows are scattered over the
+// revision index, and reading a single row decompresses a whole block. So it collects a window of changes first, and
+// then reads the rows in index order.
 //
-// What it has found stays true, because within a pass only the change that replaced a version removes it.
+// Its results stay valid because, within a pass, a version is removed only by the change that replaced it.
 type lookAhead struct {
 	target            Rev // of the pass
 	window, maxWindow int // changes
@@ -50,10 +52,11 @@ func newLookAhead(from Pos, target Rev, keys int) lookAhead {
 // removesReplaced reports whether a change lets the pass remove the version that it replaced.
 func (l *lookAhead) removesReplaced(row Row) bool { return row.Prev.Rev > 0 && row.Prev.Rev < l.target }
 
-// covers reports whether the window has a change, which is not before the window.
+// covers reports whether the change at a position is in the window. The position must not precede the window.
 func (l *lookAhead) covers(at Pos) bool { return at.Less(l.next) }
 
-// prepare does one step of the work for the window with the change at a position, and reports whether that window is ready.
+// prepare does one step of building the window that contains the change at a position, and reports whether that window
+// is ready.
 func (l *lookAhead) prepare(r storage.Reader, at Pos) (ready bool, err error) {
 	if l.full && !l.covers(at) {
 		l.scanned, l.full, l.versions, l.taken = 0, false, l.versions[:0], 0
@@ -104,7 +107,9 @@ func (l *lookAhead) scan(r storage.Reader) error {
 // lookUp reads the rows of some versions, which are in ascending order. A version without a row is already removed.
 func (l *lookAhead) lookUp(r storage.Reader, indexes []int32) (err error) {
 	first, last := l.versions[indexes[0]], l.versions[indexes[len(indexes)-1]]
-	it, err := r.Iter(storage.AppendRevisionKey(nil, int64(first.rev), first.sub), storage.AppendRevisionKey(nil, int64(last.rev)+1, 0))
+	lower := storage.AppendRevisionKey(nil, int64(first.rev), first.sub)
+	upper := storage.AppendRevisionKey(nil, int64(last.rev)+1, 0)
+	it, err := r.Iter(lower, upper)
 	if err != nil {
 		return err
 	}
@@ -128,7 +133,8 @@ func (l *lookAhead) lookUp(r storage.Reader, indexes []int32) (err error) {
 	return nil
 }
 
-// take returns the version that a change replaced. GC calls it once for each change with removesReplaced, in their order.
+// take returns the version that a change replaced. GC must call it exactly once, in order, for each change for which
+// removesReplaced is true.
 func (l *lookAhead) take(row Row) recordSize {
 	v := l.versions[l.taken]
 	l.taken++

@@ -9,8 +9,8 @@ import (
 	"github.com/keelson-db/keelson/internal/state/archive"
 )
 
-// SplitsTransaction reports whether a revision after from, up to the revision to, changed keys both inside and outside of a range.
-// key and end are as in RangeQuery.
+// SplitsTransaction reports whether any revision in (from, to] changed keys both inside and outside a range. key and
+// end are as in RangeQuery.
 func (v *HistoryView) SplitsTransaction(ctx context.Context, key, end []byte, from, to Rev) (split bool, err error) {
 	sp := spanOf(key, end)
 	var inside, outside big.Int // one bit for each revision
@@ -20,7 +20,8 @@ func (v *HistoryView) SplitsTransaction(ctx context.Context, key, end []byte, fr
 			own, other = other, own
 		}
 		bit := int(row.Pos.Rev - from)
-		if split = other.Bit(bit) == 1; split {
+		split = other.Bit(bit) == 1
+		if split {
 			return errSplit
 		}
 		own.SetBit(own, bit, 1)

@@ -48,13 +48,16 @@ func (v *HistoryView) planStored(ctx context.Context, p archive.Purge, plan *Pur
 		shared, rev, _, good := storage.SplitRecordKey(it.Key())
 		switch {
 		case !good:
-			return &storage.DamagedError{Table: "records", Key: bytes.Clone(it.Key()), Reason: "the key is not that of a version"}
+			return &storage.DamagedError{
+				Table: "records", Key: bytes.Clone(it.Key()), Reason: "the key is not that of a version",
+			}
 		case rev > p.Rev:
 			continue
 		case len(it.Value()) == 0: // a deletion
 		case bytes.Equal(shared, last):
 			plan.Versions++
-			plan.Compact = max(plan.Compact, Rev(newer), Rev(rev+1)) // GC removes nothing at the compact revision itself
+			// GC removes nothing at the compact revision itself, hence rev+1.
+			plan.Compact = max(plan.Compact, Rev(newer), Rev(rev+1))
 		default:
 			plan.Keys++
 		}
@@ -63,7 +66,10 @@ func (v *HistoryView) planStored(ctx context.Context, p archive.Purge, plan *Pur
 	return ctx.Err()
 }
 
-// PurgeHistory removes purged changes from the archive; see archive.Archive. Only the goroutine that calls GC may call it.
-func (s *Store) PurgeHistory(list archive.Purges, from archive.Position, maxRows int) (next archive.Position, done bool, err error) {
+// PurgeHistory removes purged changes from the archive; see archive.Archive. Only the goroutine that calls GC may call
+// it.
+func (s *Store) PurgeHistory(
+	list archive.Purges, from archive.Position, maxRows int,
+) (next archive.Position, done bool, err error) {
 	return s.gc.archive.Purge(list, from, maxRows)
 }

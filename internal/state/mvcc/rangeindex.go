@@ -100,7 +100,8 @@ func (w *resultWriter) addKeyOnly(p plan, it *Item) {
 	w.endFrame()
 }
 
-// keyOnlyLease returns the lease in a record without its value: none, except when the result is sorted by value, as in etcd.
+// keyOnlyLease returns the lease in a record without its value: none, except when the result is sorted by value, as in
+// etcd.
 func (p plan) keyOnlyLease(it *Item) int64 {
 	if p.Target == ByValue {
 		return it.Lease

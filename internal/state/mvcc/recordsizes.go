@@ -24,7 +24,9 @@ type recordSize struct {
 
 // sizeOf returns the description of a row's version. The length of a tombstone is 0.
 func sizeOf(row Row) recordSize {
-	v := recordSize{rev: row.Pos.Rev, sub: row.Pos.Sub, time: row.Time, author: row.Author, large: row.large, stored: true}
+	v := recordSize{
+		rev: row.Pos.Rev, sub: row.Pos.Sub, time: row.Time, author: row.Author, large: row.large, stored: true,
+	}
 	if !row.Delete {
 		v.len = uint32(row.Value.Len)
 	}

@@ -362,7 +362,8 @@ func (t *tree) verify() {
 			invariant.Check(len(n.items) <= leafMax, "a leaf holds at most its maximum")
 			invariant.Check(len(n.heads.list) == len(n.items), "a leaf has a head for each item")
 			for i, it := range n.items {
-				invariant.Check(n.heads.hasPrefix(it.Key()) && n.heads.list[i] == headOf(it.Key()[len(n.heads.prefix):]),
+				key := it.Key()
+				invariant.Check(n.heads.hasPrefix(key) && n.heads.list[i] == headOf(key[len(n.heads.prefix):]),
 					"a head is the start of its key")
 				keys = append(keys, it.Key())
 			}

@@ -178,7 +178,8 @@ func (v *HistoryView) row(at Pos) (r Row, ok bool, err error) {
 
 func archivedRow(c archive.Change) Row {
 	return Row{
-		Pos{Rev(c.At.Rev), c.At.Sub}, c.Delete, Pos{Rev(c.PrevRev), c.PrevSub}, c.Value, c.Time, c.Author, []byte(c.User), false,
+		Pos{Rev(c.At.Rev), c.At.Sub}, c.Delete, Pos{Rev(c.PrevRev), c.PrevSub}, c.Value, c.Time, c.Author,
+		[]byte(c.User), false,
 	}
 }
 

@@ -56,8 +56,8 @@ func (a authorizer) authorize(by rbac.Identity, request any) error {
 		return a.userGet(by, r)
 	case *pb.AuthRoleGetRequest:
 		return a.roleGet(by, r)
-	case *command.LeaseCheckpoint, *command.MemberPublish, *command.ClusterLevel, *command.DigestMark, *command.DigestReport, *command.PurgeReport,
-		*command.QuotaCount:
+	case *command.LeaseCheckpoint, *command.MemberPublish, *command.ClusterLevel, *command.DigestMark,
+		*command.DigestReport, *command.PurgeReport, *command.QuotaCount:
 		return nil // only members propose these
 	}
 	return a.requireRoot(by, request)
@@ -78,7 +78,8 @@ func (a authorizer) requireRoot(by rbac.Identity, request any) error {
 	case *pb.CompactionRequest,
 		*pb.DefragmentRequest, *pb.HashRequest, *pb.HashKVRequest, *pb.SnapshotRequest, *pb.MoveLeaderRequest,
 		*pb.DowngradeRequest, *command.Downgrade, *keelsonpb.TopRequest,
-		*keelsonpb.PurgeRequest, *keelsonpb.PurgeStatusRequest, *command.Purge, *keelsonpb.SetQuotaRequest, *keelsonpb.ListQuotasRequest,
+		*keelsonpb.PurgeRequest, *keelsonpb.PurgeStatusRequest, *command.Purge, *keelsonpb.SetQuotaRequest,
+		*keelsonpb.ListQuotasRequest,
 		*pb.MemberAddRequest, *pb.MemberRemoveRequest, *pb.MemberUpdateRequest, *pb.MemberPromoteRequest,
 		*command.MemberUpdate,
 		*pb.AuthEnableRequest, *command.AuthEnable, *pb.AuthDisableRequest,

@@ -13,8 +13,8 @@ import (
 // valueField is the number of the value in an encoded mvccpb.KeyValue.
 const valueField = 5
 
-// Change is the effect of one command on the quotas. It is told the writes of the command, in their order, before any of
-// them is executed.
+// Change is the effect of one command on the quotas. The caller must add all writes of the command, in order, before it
+// executes any of them.
 type Change struct {
 	table   *Table
 	tx      *mvcc.Tx
@@ -41,7 +41,7 @@ func (r keyRange) contains(key string) bool {
 	return key >= r.key && (r.end == "\x00" || key < r.end)
 }
 
-// Begin starts the change of a command that has not written yet. It ends the change of the command before.
+// Begin starts the Change for a command that has not written anything yet. The previous Change becomes invalid.
 func (t *Table) Begin(tx *mvcc.Tx) *Change {
 	c := &t.change
 	*c = Change{table: t, tx: tx, deleted: c.deleted[:0], effects: c.effects[:0]}
@@ -113,8 +113,9 @@ func (c *Change) add(prefix int, key string, growth Amount) {
 	}
 }
 
-// Charge adds the change to the use of all prefixes, and the command must then be executed. Or it changes nothing and
-// returns an error: an ExceededError, or a failure of this member. now is the time of the log, in milliseconds.
+// Charge adds the change to the usage of all affected prefixes; the caller must then execute the command. If it returns
+// an error, which is an ExceededError or a failure of this member, it has changed nothing. now is the time of the log,
+// in milliseconds.
 func (c *Change) Charge(now int64) error {
 	if c.err != nil {
 		return c.err

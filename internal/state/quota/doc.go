@@ -1,13 +1,13 @@
 // Package quota holds the quotas of prefixes and users, and counts what each such prefix holds: its live keys, and the
 // bytes of these keys and their values.
 //
-// A command is judged by its net effect before it writes anything (Change). It is refused if it makes a prefix grow in
-// bytes or keys and leaves it above that limit, so whatever frees space passes, however full the prefix is. A key counts
-// for every prefix that it has.
+// A command is judged by its net effect before it writes anything (Change). It is refused only if it makes a prefix
+// grow in bytes or keys and leaves it above that limit, so a command that frees space succeeds however full the prefix
+// is. A key counts towards every prefix that it begins with.
 //
-// The keys that a prefix has when it gets its quota are counted in bounded steps, in key order, each step by a command of
-// the log. Meanwhile the count follows the writes below the next key to count; the steps find the others. A partial
-// count is never too high, so a write that it refuses would also be refused by the whole one.
+// When a prefix gets a quota, its existing keys are counted in key order, in bounded steps, each of which is a command
+// in the log. Meanwhile, writes to keys that are already counted update the count, and later steps pick up the other
+// writes. A partial count is never too high, so a write that it refuses would also be refused by the complete count.
 //
 // Rates are only stored here. Each member enforces them before a request reaches the log.
 //

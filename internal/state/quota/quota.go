@@ -35,7 +35,7 @@ func SubjectOf(r *keelsonpb.SetQuotaRequest) Subject {
 	return Subject{Prefix: string(r.Prefix), User: r.User}
 }
 
-// String returns the subject for a sentence.
+// String describes the subject for use in a message.
 func (s Subject) String() string {
 	if s.User != "" {
 		return "user " + strconv.Quote(s.User)
@@ -73,7 +73,7 @@ type Quota struct {
 	ReportOnly          bool  // nothing is refused
 
 	Used  Amount
-	next  string // the key from which on the prefix is not counted yet; empty if all of it is
+	next  string // the first key of the prefix that is not counted yet; empty if the count is complete
 	trend trend
 }
 
@@ -85,9 +85,13 @@ func (q *Quota) refuse(growth Amount) error {
 	switch after := q.Used.plus(growth); {
 	case q.ReportOnly:
 	case growth.Bytes > 0 && q.Max.Bytes > 0 && after.Bytes > q.Max.Bytes:
-		return &ExceededError{Subject: q.Subject, Resource: Bytes, Used: q.Used.Bytes, Growth: growth.Bytes, Max: q.Max.Bytes}
+		return &ExceededError{
+			Subject: q.Subject, Resource: Bytes, Used: q.Used.Bytes, Growth: growth.Bytes, Max: q.Max.Bytes,
+		}
 	case growth.Keys > 0 && q.Max.Keys > 0 && after.Keys > q.Max.Keys:
-		return &ExceededError{Subject: q.Subject, Resource: Keys, Used: q.Used.Keys, Growth: growth.Keys, Max: q.Max.Keys}
+		return &ExceededError{
+			Subject: q.Subject, Resource: Keys, Used: q.Used.Keys, Growth: growth.Keys, Max: q.Max.Keys,
+		}
 	}
 	return nil
 }
@@ -101,14 +105,15 @@ type ExceededError struct {
 
 // Error names the prefix and the limit, and says what to do.
 func (e *ExceededError) Error() string {
-	return fmt.Sprintf(`%v: %v holds %d of at most %d %s, and the request would add %d; nothing was written: delete keys of this prefix, or raise its limit with "keelson quota set"`,
+	return fmt.Sprintf("%v: %v holds %d of at most %d %s, and the request would add %d; nothing was written: "+
+		`delete keys of this prefix, or raise its limit with "keelson quota set"`,
 		ErrExceeded, e.Subject, e.Used, e.Max, e.Resource, e.Growth)
 }
 
 // Unwrap returns ErrExceeded.
 func (e *ExceededError) Unwrap() error { return ErrExceeded }
 
-// Validate returns what is wrong with a request, whatever the state is. Only valid requests may enter the log.
+// Validate returns an error if a request is invalid regardless of the state. Only valid requests may enter the log.
 func Validate(r *keelsonpb.SetQuotaRequest) error {
 	changes := cmp.Or(r.MaxBytes, r.MaxKeys, r.MaxReads, r.MaxWrites) != nil || r.ReportOnly != nil
 	switch {
@@ -119,7 +124,8 @@ func Validate(r *keelsonpb.SetQuotaRequest) error {
 	case min(r.GetMaxBytes(), r.GetMaxKeys(), r.GetMaxReads(), r.GetMaxWrites()) < 0:
 		return errors.New("a limit cannot be negative")
 	case r.User != "" && max(r.GetMaxBytes(), r.GetMaxKeys()) > 0:
-		return errors.New("keys have no owner, so a user can only have limits on reads and writes; limit the bytes and keys of the user's prefix")
+		return errors.New("keys have no owner, so a user can only have limits on reads and writes; " +
+			"limit the bytes and keys of the user's prefix")
 	case r.Remove && changes:
 		return errors.New("a request cannot both remove and change a quota")
 	case !r.Remove && !changes:

@@ -85,7 +85,8 @@ func Read(r storage.Reader) (list []Quota, err error) {
 	return list, nil
 }
 
-// WriteInitial writes the quotas of a state that has the keys which they have counted.
+// WriteInitial writes quotas to a new state. Their usage is taken as it is, so the state must hold the keys that they
+// have counted.
 func WriteInitial(b *storage.Batch, list []Quota) {
 	for _, q := range list {
 		b.Set(rowKey(q.Subject), q.row())

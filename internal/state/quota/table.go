@@ -11,8 +11,9 @@ import (
 	"github.com/keelson-db/keelson/internal/storage"
 )
 
-// One step of a count ends after this many keys or bytes, so that it delays other commands by milliseconds. All members
-// must use the same values: they can only change with a feature level.
+// One step of a count ends after this many keys or bytes. Larger steps would finish sooner, but each one delays all
+// other commands; these take milliseconds. All members must use the same values, so they can change only with a feature
+// level.
 const (
 	stepKeys  = 2048
 	stepBytes = 4 << 20
@@ -70,7 +71,8 @@ func (t *Table) Set(b *storage.Batch, r *keelsonpb.SetQuotaRequest) error {
 	case !found && len(entries) >= MaxQuotas:
 		return ErrTooMany
 	case !found:
-		t.working = newView(slices.Insert(slices.Clone(entries), i, &entry{subject: s, working: Quota{Subject: s, next: s.Prefix}}))
+		added := &entry{subject: s, working: Quota{Subject: s, next: s.Prefix}}
+		t.working = newView(slices.Insert(slices.Clone(entries), i, added))
 	}
 	e := t.working.entries[i]
 	update(&e.working.Max.Bytes, r.MaxBytes)

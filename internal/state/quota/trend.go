@@ -15,10 +15,10 @@ type sample struct {
 	used Amount
 }
 
-// trend has the last two samples. They are taken with the times of log entries, so all members have the same.
+// trend holds the last two samples. They use the times of log entries, so they are the same on all members.
 type trend struct{ older, newer sample }
 
-// at returns the trend at a time. It must have been called before each change of the use.
+// at returns the trend advanced to the time now. The caller must store the result before each change of the usage.
 func (t trend) at(now int64, used Amount) trend {
 	switch age := now - t.newer.at; {
 	case age < -trendPeriod: // a clock was corrected

@@ -32,7 +32,8 @@ func newView(entries []*entry) *View {
 	return v
 }
 
-// ancestor returns the first of prefix i and its ancestors with which key begins, or -1.
+// ancestor walks from prefix i up through its ancestors, and returns the index of the first one that key begins with,
+// or -1.
 func (v *View) ancestor(i int, key string) int {
 	for i >= 0 && !strings.HasPrefix(key, v.prefixes[i].subject.Prefix) {
 		i = v.parents[i]
@@ -40,9 +41,11 @@ func (v *View) ancestor(i int, key string) int {
 	return i
 }
 
-// longest returns the longest prefix of a key, or -1. Whatever sorts between a prefix and the key has that prefix too.
+// longest returns the index of the longest prefix of key, or -1. Every string that sorts between a prefix and the key
+// also begins with that prefix, so it is enough to search the ancestors of the key's predecessor.
 func (v *View) longest(key string) int {
-	return v.ancestor(sort.Search(len(v.prefixes), func(i int) bool { return v.prefixes[i].subject.Prefix > key })-1, key)
+	after := sort.Search(len(v.prefixes), func(i int) bool { return v.prefixes[i].subject.Prefix > key })
+	return v.ancestor(after-1, key)
 }
 
 func (v *View) find(s Subject) (i int, found bool) {

@@ -39,7 +39,8 @@ var (
 	// etcdFileName matches etcd's log files, raft snapshots and received databases.
 	etcdFileName = regexp.MustCompile(`^[0-9a-f]{16}(-[0-9a-f]{16}\.(wal|snap)|\.snap\.db)$`)
 	// engineFileName matches the files of the storage engine.
-	engineFileName = regexp.MustCompile(`^(LOCK$|marker\.|MANIFEST-|OPTIONS-|scratch-|temporary\.|\d+\.(sst|blob|log)$)`)
+	engineFileName = regexp.MustCompile(
+		`^(LOCK$|marker\.|MANIFEST-|OPTIONS-|scratch-|temporary\.|\d+\.(sst|blob|log)$)`)
 )
 
 // boltMagic is at boltMagicOffset in etcd's database file, and so in a backup snapshot.
@@ -48,8 +49,8 @@ const (
 	boltMagicOffset = 16
 )
 
-// Content reports what the directory contains, and changes nothing. It returns an error that says what to do if using the
-// directory would mean to choose between two states, or to begin with an empty one in place of one that is lost.
+// Content reports what the directory contains, without changing it. It returns an error with advice if using the
+// directory would mean choosing between two states, or starting with an empty state in place of a lost one.
 func (d Dir) Content() (Content, error) {
 	s := &survey{Dir: d}
 	content, err := s.classify()
@@ -65,7 +66,8 @@ func (d Dir) Locate() (Dir, Content, error) {
 	}
 	s := &survey{Dir: d}
 	if s.isDir(d.MemberDir()) && s.isDir(d.File(snapName)) {
-		return d, content, fmt.Errorf("%w: a change of its layout was interrupted; start the member once, which completes it", ErrUnfinished)
+		return d, content, fmt.Errorf("%w: a change of its layout was interrupted; "+
+			"start the member once, which completes it", ErrUnfinished)
 	}
 	return d.Flat(), content, s.err
 }
@@ -84,14 +86,16 @@ func (s *survey) classify() (Content, error) {
 	restoring := s.isFile(s.Flat().File(RestoreMarker))
 	if s.isDir(s.MemberDir()) {
 		own, etcds = s.memberState(), s.etcdFile()
-		// Without a flat state that it could belong to, a file with that name beside a member is the operator's.
+		// A marker in the flat layout's place counts only if there is a flat state. Otherwise it is an operator's file
+		// that happens to have the same name.
 		restoring = restoring && flat != "" || s.isFile(s.File(RestoreMarker))
 	}
 	switch {
 	case restoring:
 		return Empty, fmt.Errorf("%w: a restore into it was interrupted; restore the snapshot again", ErrUnfinished)
 	case s.isDir(s.Staging().File(ImportedDir)):
-		return Empty, fmt.Errorf("%w: the import of an etcd's data was interrupted; start the member, which completes it", ErrUnfinished)
+		return Empty, fmt.Errorf("%w: the import of an etcd's data was interrupted; "+
+			"start the member, which completes it", ErrUnfinished)
 	case flat != "" && (etcds != "" || s.isDir(s.MemberDir()) && s.isDir(s.StateDir())):
 		return Empty, s.besideMember(flat, etcds != "")
 	case flat != "":
@@ -104,8 +108,9 @@ func (s *survey) classify() (Content, error) {
 		return Empty, s.insideMember(s.DefaultLogDir(), etcds)
 	}
 	if sign := s.signOfLostState(etcds != ""); sign != "" {
-		return Empty, fmt.Errorf("%w: %s shows that there was one in %s. Nothing was changed: put the state back in its place, "+
-			"or restore a backup into another directory. To go on without that data, move %[2]s out of the data directory",
+		return Empty, fmt.Errorf("%w: %s shows that there was one in %s. "+
+			"Nothing was changed: put the state back in its place, or restore a backup into another directory. "+
+			"To go on without that data, move %[2]s out of the data directory",
 			ErrLostState, sign, s.Flat().StateDir())
 	}
 	if etcds != "" {
@@ -114,7 +119,8 @@ func (s *survey) classify() (Content, error) {
 	return Empty, nil
 }
 
-// stateDirs returns the directories of which at least one exists as long as dir has a state, also while a snapshot is installed.
+// stateDirs returns the places where the state of dir can be. At least one of them exists at all times, even while a
+// snapshot is being installed.
 func stateDirs(dir string) []string { return []string{dir, dir + readySuffix, dir + waitedSuffix} }
 
 // flatData returns the path of a state of the flat layout, or "". Other programs may use the same names.
@@ -161,8 +167,8 @@ func (s *survey) etcdFile() string {
 	return ""
 }
 
-// signOfLostState returns the path of a file that exists only beside a state of the flat layout, or "". Beside the files of an
-// etcd, only a raft log counts, because it has writes that they may lack.
+// signOfLostState returns the path of a file that exists only beside a state of the flat layout, or "". Beside the
+// files of an etcd, only a raft log counts, because it has writes that they may lack.
 func (s *survey) signOfLostState(etcds bool) string {
 	flat := s.Flat()
 	switch {
@@ -193,15 +199,17 @@ func (s *survey) besideMember(flat string, etcds bool) error {
 	}
 	aside := resolve(s.Path) + ".aside"
 	return fmt.Errorf("%w: %s, written by an earlier build of Keelson, and %s, written by %s. Nothing was changed. "+
-		"To go on with the first: mkdir %[5]s && mv %[3]s %[5]s/ . To go on with the second: mkdir %[5]s && mv %[6]s %[5]s/",
+		"To go on with the first: mkdir %[5]s && mv %[3]s %[5]s/ . To go on with the second: "+
+		"mkdir %[5]s && mv %[6]s %[5]s/",
 		ErrTwoStates, flat, s.MemberDir(), origin, aside, strings.Join(files, " "))
 }
 
 // insideMember returns the error for files of Keelson and of an etcd in one MemberDir.
 func (s *survey) insideMember(own, etcds string) error {
-	return fmt.Errorf("%w: %s of Keelson and %s of an etcd. Nothing was changed. To go on with Keelson's data, move etcd's files out of %s. "+
-		"To go on with etcd's, move that directory aside and put etcd's in its place, or create a new data directory from the "+
-		"database file with \"keelson restore\"",
+	return fmt.Errorf("%w: %s of Keelson and %s of an etcd. Nothing was changed. "+
+		"To go on with Keelson's data, move etcd's files out of %s. "+
+		"To go on with etcd's, move that directory aside and put etcd's in its place, "+
+		"or create a new data directory from the database file with \"keelson restore\"",
 		ErrTwoStates, own, etcds, s.MemberDir())
 }
 

@@ -38,14 +38,16 @@ const (
 	flatLogName   = "log"
 
 	readmeName = "README"
-	// walGuardName makes an etcd believe that it has a log. One that finds none replaces the directory of the log with its own.
+	// walGuardName is a file that makes etcd believe that it already has a log. An etcd that finds no log replaces the
+	// log directory with its own.
 	walGuardName = "keelson.wal"
 
 	dirMode = 0o700
 )
 
 // notice is the content of the files readmeName and walGuardName.
-const notice = `This member belongs to Keelson. Its state is the directory snap/db, and its raft log is in wal or in the --wal-dir.
+const notice = `This member belongs to Keelson. Its state is the directory snap/db, ` +
+	`and its raft log is in wal or in the --wal-dir.
 
 An etcd cannot read the data and does not start here. To go back to etcd, stop every member and export the data:
 
@@ -133,7 +135,8 @@ func relative(dir, path string) (rel string, inside bool) {
 	return rel, err == nil && filepath.IsLocal(rel)
 }
 
-// resolve returns the absolute path without symbolic links in the directories above its last element, as far as they exist.
+// resolve returns the absolute path, with the symbolic links in its existing parent directories resolved. It does not
+// resolve the last element.
 func resolve(path string) string {
 	path, err := filepath.Abs(path)
 	parent := filepath.Dir(path)
@@ -150,13 +153,14 @@ func resolve(path string) string {
 func (d Dir) CheckWALDir() error {
 	_, inState := relative(d.StateDir(), d.LogDir())
 	if rel, inside := d.relativeLogDir(); inState || inside && (rel == "." || rel == snapName) {
-		return fmt.Errorf("--wal-dir %s would mix the raft log with the state: name another directory, such as %s, or leave the flag out",
+		return fmt.Errorf("--wal-dir %s would mix the raft log with the state: "+
+			"name another directory, such as %s, or leave the flag out",
 			d.WALDir, d.DefaultLogDir())
 	}
 	return nil
 }
 
-// Create durably creates the directories of a member, as far as they do not exist.
+// Create durably creates those directories of a member that do not exist yet.
 func (d Dir) Create() error {
 	for _, dir := range []string{d.StateDir(), d.DefaultLogDir()} {
 		if err := d.FS.MkdirAll(dir, dirMode); err != nil {
@@ -168,12 +172,15 @@ func (d Dir) Create() error {
 	}
 	// After a power failure, a new directory exists only if its parent was synced. An earlier start may have created
 	// any of the parents, so all are synced, up to the first one that this process may not sync.
-	for at, up := d.Path, d.FS.PathDir(d.Path); up != at && storage.SyncDir(d.FS, up) == nil; at, up = up, d.FS.PathDir(up) {
+	for at, up := d.Path, d.FS.PathDir(d.Path); up != at; at, up = up, d.FS.PathDir(up) {
+		if storage.SyncDir(d.FS, up) != nil {
+			break
+		}
 	}
 	return nil
 }
 
-// syncDirs syncs the directories above the state, as far as they exist.
+// syncDirs syncs the directories above the state, skipping any that do not exist.
 func (d Dir) syncDirs() error {
 	for _, dir := range []string{d.File(snapName), d.MemberDir(), d.Path} {
 		if err := storage.SyncDir(d.FS, dir); err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -187,7 +194,8 @@ func (d Dir) notices() []string {
 	return []string{d.File(readmeName), d.FS.PathJoin(d.DefaultLogDir(), walGuardName)}
 }
 
-// WriteNotices writes the files that explain the directory to operators and protect the raft log from an etcd, unless they exist.
+// WriteNotices writes the files that explain the directory to operators and protect the raft log from an etcd, unless
+// they exist.
 func (d Dir) WriteNotices() error {
 	for _, path := range d.notices() {
 		if err := writeNotice(d.FS, path); err != nil {

@@ -24,23 +24,28 @@ const (
 // move is one rename between the two layouts.
 type move struct{ from, to string }
 
-// LogInMember reports whether the raft log is below the directory "member". If so, the flat layout has it in its default place.
+// LogInMember reports whether the raft log is below the directory "member". If so, the flat layout has it in its
+// default place.
 func (d Dir) LogInMember() bool {
 	_, inside := d.relativeLogDir()
 	return inside
 }
 
-// pairs returns the places of a member's files in the flat layout (from) and in the present one (to), the state last. imported
-// are the names of the directories with an etcd's files.
+// pairs returns the paths of a member's files in the flat layout (from) and in the current one (to), with the state
+// last. imported lists the names of the directories that hold an etcd's files.
 func (d Dir) pairs(imported []string) (all []move) {
 	flat := d.Flat()
 	if d.LogInMember() {
-		all = append(all, move{flat.DefaultLogDir(), d.LogDir()}, move{flat.DefaultLogDir() + LostSuffix, d.LogDir() + LostSuffix})
+		all = append(all,
+			move{flat.DefaultLogDir(), d.LogDir()},
+			move{flat.DefaultLogDir() + LostSuffix, d.LogDir() + LostSuffix})
 	}
 	for _, name := range append(imported, PeerURLsFile, WatermarkFile, LostWritesDir, ExportMarker, BackupVerifyDir) {
 		all = append(all, move{flat.File(name), d.File(name)})
 	}
-	all = append(all, move{flat.StateDir() + LostSuffix, d.StateDir() + LostSuffix}, move{flat.File(DatastoreFile), d.File(DatastoreFile)})
+	all = append(all,
+		move{flat.StateDir() + LostSuffix, d.StateDir() + LostSuffix},
+		move{flat.File(DatastoreFile), d.File(DatastoreFile)})
 	for _, suffix := range []string{nextSuffix, oldSuffix, waitedSuffix, readySuffix, ""} {
 		all = append(all, move{flat.StateDir() + suffix, d.StateDir() + suffix})
 	}
@@ -79,8 +84,8 @@ func (d Dir) lockState(dir string) (release func() error, err error) {
 	return lock.Close, nil
 }
 
-// Upgrade durably moves a member from the flat layout into MemberDir, and reports whether there was one. The error may be
-// one of Content, or wrap storage.ErrLocked.
+// Upgrade durably moves a member from the flat layout into MemberDir, and reports whether there was one. The error may
+// be one of Content, or wrap storage.ErrLocked.
 func (d Dir) Upgrade() (moved bool, err error) {
 	if content, err := d.Content(); err != nil || content != Flat {
 		return false, err
@@ -117,8 +122,9 @@ func (d Dir) upgrade() error {
 	return d.moveAll(moves)
 }
 
-// Revert durably moves a member from MemberDir to the flat layout. It completes an Upgrade backwards or a Revert that was
-// interrupted, and does nothing if the layout is flat. The error may be one of Content, or wrap storage.ErrLocked.
+// Revert durably moves a member from MemberDir to the flat layout. It also undoes an interrupted Upgrade and completes
+// an interrupted Revert, and does nothing if the layout is flat. The error may be one of Content, or wrap
+// storage.ErrLocked.
 func (d Dir) Revert() error {
 	content, err := d.Content()
 	if err != nil {
@@ -144,8 +150,10 @@ func (d Dir) Revert() error {
 
 func (d Dir) revert() error {
 	s, flat := &survey{Dir: d}, d.Flat()
-	if !s.hasLog(d.LogDir()) && !s.hasLog(flat.DefaultLogDir()) && !s.isFile(d.File(DatastoreFile)) && !s.isFile(flat.File(DatastoreFile)) {
-		return errors.Join(s.err, fmt.Errorf("there is no raft log in %s: name its directory with --wal-dir", d.LogDir()))
+	if !s.hasLog(d.LogDir()) && !s.hasLog(flat.DefaultLogDir()) &&
+		!s.isFile(d.File(DatastoreFile)) && !s.isFile(flat.File(DatastoreFile)) {
+		return errors.Join(s.err, fmt.Errorf("there is no raft log in %s: name its directory with --wal-dir",
+			d.LogDir()))
 	}
 	var moves []move
 	for _, m := range slices.Backward(d.pairs(s.importedDirs(d.MemberDir()))) {
@@ -162,7 +170,8 @@ func (d Dir) revert() error {
 	return d.removeMemberDir()
 }
 
-// removeMemberDir removes MemberDir after the member has left it. Files that Revert does not know move to the data directory.
+// removeMemberDir removes MemberDir after the member has left it. Files that Revert does not know move to the data
+// directory.
 func (d Dir) removeMemberDir() error {
 	for _, path := range slices.Concat(d.notices(), []string{d.File(ClockFile), d.DefaultLogDir(), d.File(snapName)}) {
 		if err := d.FS.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -188,7 +197,8 @@ func (d Dir) moveAll(moves []move) error {
 	s := &survey{Dir: d}
 	for _, m := range moves {
 		if s.isFile(m.to) || slices.ContainsFunc(s.list(m.to), func(name string) bool { return name != walGuardName }) {
-			return fmt.Errorf("%w: both %s and %s exist; move the one that does not belong to this member out of the data directory",
+			return fmt.Errorf("%w: both %s and %s exist; "+
+				"move the one that does not belong to this member out of the data directory",
 				ErrTwoStates, m.from, m.to)
 		}
 	}
@@ -197,14 +207,15 @@ func (d Dir) moveAll(moves []move) error {
 	}
 	for _, m := range moves {
 		if err := d.rename(m); err != nil {
-			return fmt.Errorf("%w; no data is lost, and the next attempt continues here. A mount point or a relative symbolic link "+
-				"cannot be moved: put it at %s yourself, or name a raft log with --wal-dir", err, m.to)
+			return fmt.Errorf("%w; no data is lost, and the next attempt continues here. "+
+				"A mount point or a relative symbolic link cannot be moved: "+
+				"put it at %s yourself, or name a raft log with --wal-dir", err, m.to)
 		}
 	}
 	return nil
 }
 
-// rename carries out a move whose target is at most a directory without data.
+// rename carries out a move. The target must be absent or a directory without data, because it is removed.
 func (d Dir) rename(m move) error {
 	if err := errors.Join(d.FS.RemoveAll(m.to), d.FS.MkdirAll(d.FS.PathDir(m.to), dirMode)); err != nil {
 		return err

@@ -9,8 +9,8 @@ import (
 	"github.com/moby/sys/mountinfo"
 )
 
-// ErrOtherVolume reports a directory that has to be renamed, but is a mount point or a symbolic link. Its successor would not be
-// on the volume that the operator has chosen for it.
+// ErrOtherVolume reports a directory that would have to be renamed, but is a mount point or a symbolic link. The
+// directory that replaced it would not be on the volume that the operator chose.
 var ErrOtherVolume = errors.New("is a mount point or a symbolic link")
 
 // RealPath returns the absolute path of a file, without symbolic links as far as it exists.
@@ -42,18 +42,20 @@ func linkTarget(path string) string {
 	return target
 }
 
-// CheckReplaceable returns an error that wraps ErrOtherVolume if a directory that is built beside MemberDir and takes its name
-// would have the state or the log on another volume.
+// CheckReplaceable returns an error that wraps ErrOtherVolume if replacing MemberDir with a directory built beside it
+// would move the state or the log to another volume.
 func (d Dir) CheckReplaceable() error {
 	elsewhere := func(path string) bool { return linkTarget(path) != "" || IsMountPoint(path) }
 	for _, dir := range []string{d.MemberDir(), d.File(snapName)} {
 		if elsewhere(dir) {
-			return fmt.Errorf("%s %w, so the imported data would not be on that volume: move the etcd's files to member/snap and "+
-				"member/wal inside of the volume, and name the volume itself with --data-dir", dir, ErrOtherVolume)
+			return fmt.Errorf("%s %w, so the imported data would not be on that volume: "+
+				"move the etcd's files to member/snap and member/wal inside of the volume, "+
+				"and name the volume itself with --data-dir", dir, ErrOtherVolume)
 		}
 	}
 	if d.LogInMember() && elsewhere(d.LogDir()) {
-		return fmt.Errorf("%s %w, so the imported log would not be on that volume: name it with --wal-dir, by a path outside of %s",
+		return fmt.Errorf("%s %w, so the imported log would not be on that volume: "+
+			"name it with --wal-dir, by a path outside of %s",
 			d.LogDir(), ErrOtherVolume, d.MemberDir())
 	}
 	return nil

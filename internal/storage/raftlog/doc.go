@@ -3,8 +3,8 @@
 // The log consists of fixed-size segment files. They are filled with zeros before their first use and recycled
 // afterwards, so an append changes only data blocks, and its single fdatasync does not wait for the file
 // system's journal. One Append is one batch: entries and hard state are written with one write and one sync,
-// and after a crash a batch is either complete or absent. docs/internals/formats.md specifies the format, docs/internals/crash-safety.md
-// explains why no acknowledged data is lost.
+// and after a crash a batch is either complete or absent. docs/internals/formats.md specifies the format,
+// docs/internals/crash-safety.md explains why no acknowledged data is lost.
 //
 // # Goroutines
 //

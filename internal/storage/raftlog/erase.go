@@ -6,17 +6,17 @@ import (
 	"github.com/keelson-db/keelson/internal/storage"
 )
 
-// Erasure says what is missing until no file holds an entry from before BeginErasure.
+// Erasure describes what remains to be done before no file holds an entry from before BeginErasure.
 type Erasure struct {
 	Done bool
-	// CompactTo is the index up to which the caller has to compact the log; 0 if it need not. Otherwise the log waits for a
-	// synced append.
+	// CompactTo is the index up to which the caller must compact the log. If it is 0 and Done is false, the log is
+	// waiting for a synced append instead.
 	CompactTo uint64
 }
 
-// BeginErasure starts to remove every file that may hold an entry that was appended up to now. A recycled file keeps old
-// entries behind the new ones, so the log removes its spares, moves to a new file with the next appends, and removes the earlier
-// segments instead of recycling them. A restart cancels it. Any goroutine may call it.
+// BeginErasure starts removing every file that may hold an entry appended before the call. A recycled file would keep
+// old entries after the new ones, so the log removes its spares, switches to a new file with the next appends, and
+// removes the earlier segments instead of recycling them. A restart cancels the erasure. Any goroutine may call it.
 func (l *Log) BeginErasure() error {
 	d := <-l.files
 	defer func() { l.files <- d }()
@@ -33,8 +33,8 @@ func (l *Log) BeginErasure() error {
 	return nil
 }
 
-// Erasure removes the segments that BeginErasure has condemned and that the log does not need any more, and returns what is left
-// to do. Any goroutine may call it.
+// Erasure removes the segments from before BeginErasure that the log no longer needs, and returns what is left to do.
+// Any goroutine may call it.
 func (l *Log) Erasure() (Erasure, error) {
 	d := <-l.files
 	defer func() { l.files <- d }()

@@ -9,7 +9,8 @@ import (
 var ErrMixed = errors.New("it has files of two members, as after copying one data directory over another: " +
 	"move the directory \"member\" aside, and copy the one that you want to its place")
 
-// checkOlder looks at the segments before a gap in the numbers. A crash can leave obsolete ones there, but none of another log.
+// checkOlder checks the segments that precede a gap in the numbering. A crash can leave obsolete segments there, but
+// never those of another log.
 func (r *recovery) checkOlder() error {
 	for _, s := range r.older {
 		f, err := r.opts.FS.Open(r.path(s.name))
@@ -26,8 +27,9 @@ func (r *recovery) checkOlder() error {
 		}
 	}
 	if len(r.older) > 0 {
-		r.opts.Logger.Warn("ignoring obsolete segments of the raft log: if an earlier copy of the data directory was copied over this one, "+
-			"it has no effect; move the directory \"member\" aside first", "dir", r.opts.Dir, "segments", len(r.older))
+		r.opts.Logger.Warn("ignoring obsolete segments of the raft log: "+
+			"if an earlier copy of the data directory was copied over this one, it has no effect; "+
+			"move the directory \"member\" aside first", "dir", r.opts.Dir, "segments", len(r.older))
 	}
 	return nil
 }

@@ -10,8 +10,9 @@ import (
 )
 
 // Open reads the log and prepares it for appends. It cuts off an unfinished batch that a crash has left at the end
-// and refuses a log that is damaged anywhere else; docs/internals/crash-safety.md explains how it distinguishes the two. It does not
-// change a log that it refuses. It locks the directory until Close, and returns ErrLocked if the log is already open.
+// and refuses a log that is damaged anywhere else; docs/internals/crash-safety.md explains how it distinguishes the
+// two. It does not change a log that it refuses. It locks the directory until Close, and returns ErrLocked if the log
+// is already open.
 func Open(o Options) (*Log, error) { return openExisting(o, false) }
 
 // OpenReadOnly opens the log read-only: it changes no byte, even if a crash has left an unfinished batch at the end.

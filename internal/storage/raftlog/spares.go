@@ -2,8 +2,8 @@ package raftlog
 
 import "fmt"
 
-// RemoveSpares removes the obsolete segments and the files that are kept as future ones, so that others can use their space. It
-// may be called at the same time as Append and Run.
+// RemoveSpares removes the obsolete segments and the files that are kept as future ones, so that others can use their
+// space. It may be called at the same time as Append and Run.
 func (l *Log) RemoveSpares() error {
 	d := <-l.files
 	defer func() { l.files <- d }()

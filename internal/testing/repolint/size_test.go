@@ -33,6 +33,7 @@ var largePackages = map[string]string{
 	"peer":    "greetings, lanes and requests share the connections to each member",
 	"doctor":  "one short file of rules for each subject, all of which read the same facts",
 	"backup":  "writing, judging and restoring a backup read the same names and must agree about what they mean",
+	"state":   "one machine applies every kind of command to one batch and publishes them together: one file each",
 	"raftlog": "format, recovery and recycling argue about the same bytes",
 	"sqllog": "the log, the objects and the tables for queries in two databases: they share the connections, which are opened again and repeat " +
 		"statements, and check each other's rows",
