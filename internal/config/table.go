@@ -215,9 +215,15 @@ func membershipOptions(c *Config, raw *rawFlags) []option {
 		{keelsonOnly, boolean(&c.ReadReplica), "read-replica", "false", "",
 			"Join as a read replica: a member that serves the whole API, never votes and never delays the cluster.",
 			""},
-		{keelsonOnly, duration(&c.ReadReplicaRemoveAfter), "read-replica-remove-after", "24h", "", "Time after which the leader removes a read replica that is gone; at least 10 election timeouts. 0 disables it. Set it on the voters.", ""},
-		{keelsonOnly, boolean(&c.AutoRejoin), "auto-rejoin", "false", "", "Let a member whose data is lost, damaged or differs from the cluster's set its data aside and join again as a learner.", ""},
-		{keelsonOnly, integer(&c.LeaderPriority), "leader-priority", "0", "", "Rank of this member as a leader, from -1000 to 1000. The leader transfers leadership to an up-to-date voter with a higher number.", ""},
+		{keelsonOnly, duration(&c.ReadReplicaRemoveAfter), "read-replica-remove-after", "24h", "",
+			"Time after which the leader removes a read replica that is gone; at least 10 election timeouts. " +
+				"0 disables it. Set it on the voters.", ""},
+		{keelsonOnly, boolean(&c.AutoRejoin), "auto-rejoin", "false", "",
+			"Let a member whose data is lost, " +
+				"damaged or differs from the cluster's set its data aside and join again as a learner.", ""},
+		{keelsonOnly, integer(&c.LeaderPriority), "leader-priority", "0", "",
+			"Rank of this member as a leader, from -1000 to 1000. " +
+				"The leader transfers leadership to an up-to-date voter with a higher number.", ""},
 		{keelsonOnly, boolean(&c.LeaderLeaseReads), "leader-lease-reads", "false", "",
 			"Let the leader answer linearizable reads without asking the other members while its lease lasts. " +
 				"This relies on clocks that run at about the same speed. Set it on all members.", ""},
@@ -434,11 +440,15 @@ func maintenanceOptions(c *Config, raw *rawFlags) []option {
 				"0 means three quarters of the cgroup's limit, and at most half of the machine's memory.", ""},
 		{keelsonOnly, size(&raw.historyMaxBytes), "history-max-bytes", "1073741824", "",
 			"Size in bytes above which the oldest of these changes are removed before their time.", ""},
-		{keelsonOnly, size(&c.SnapshotRate), "snapshot-rate", "0", "", "Limit for sending the state to another member, in bytes per second; 0 means no limit.", ""},
+		{keelsonOnly, size(&c.SnapshotRate), "snapshot-rate", "0", "",
+			"Limit for sending the state to another member, in bytes per second; 0 means no limit.", ""},
 		{keelsonOnly, duration(&c.CatchUpWriteDelay), "catch-up-write-delay", "0", "",
-			"Longest time by which the leader delays each write while a member replays the log too slowly to catch up, " +
+			"Longest time by which the leader delays each write while a member replays the log too slowly " +
+				"to catch up, " +
 				"such as 200ms; at most 1s. 0 never slows clients down for a member.", ""},
-		{keelsonOnly, duration(&c.CompareInterval), "compare-interval", "10s", "", "Interval at which the members compare their data; at least 1s, 0 disables it. A member that differs from the majority stops.", ""},
+		{keelsonOnly, duration(&c.CompareInterval), "compare-interval", "10s", "",
+			"Interval at which the members compare their data; at least 1s, 0 disables it. " +
+				"A member that differs from the majority stops.", ""},
 		{keelsonOnly, boolean(&c.ImportPartial), "import-partial", "false", "",
 			"Import the data directory of an etcd although it has data that cannot be imported, " +
 				"such as keys of the v2 API. \"keelson import --check\" lists that data.", ""},

@@ -60,7 +60,8 @@ func StatusCommand() *cobra.Command {
 			return err
 		}
 		if slices.ContainsFunc(list, func(one endpointStatus) bool { return one.err != nil }) {
-			return cmdline.WithExitCode(errors.New("not all servers responded"+describeQuorum(members, list)), cmdline.ExitError)
+			return cmdline.WithExitCode(errors.New("not all servers responded"+describeQuorum(members, list)),
+				cmdline.ExitError)
 		}
 		return nil
 	})
@@ -77,7 +78,8 @@ func useAllMembers(ctx context.Context, x *cmdline.Connection) ([]*pb.Member, er
 		all = append(all, m.ClientURLs...)
 	}
 	if len(all) == 0 {
-		return nil, errors.New("no member has published its client URLs yet: remove --cluster and give the addresses with --endpoints")
+		return nil, errors.New("no member has published its client URLs yet: " +
+			"remove --cluster and give the addresses with --endpoints")
 	}
 	x.Endpoints, x.DefaultEndpoint = all, false
 	return list, nil
@@ -111,7 +113,8 @@ func describeQuorum(members []*pb.Member, list []endpointStatus) string {
 	if len(silent) == 0 {
 		return ""
 	}
-	text := fmt.Sprintf(": %d of %d voters respond, and %d are needed. Bring back %s; \"keelson doctor\" may know the cause",
+	text := fmt.Sprintf(": %d of %d voters respond, and %d are needed. Bring back %s; "+
+		"\"keelson doctor\" may know the cause",
 		voters-len(silent), voters, voters/2+1, strings.Join(silent, ", "))
 	hasLeader := func(one endpointStatus) bool { return one.err == nil && one.status.Leader != 0 }
 	if 2*len(silent) >= voters && !slices.ContainsFunc(list, hasLeader) {

@@ -54,7 +54,8 @@ func (x *Connection) CheckReachable() error {
 	if x.DefaultEndpoint {
 		advice += ". Otherwise start a new one with \"keelson\", or give the address of one with --endpoints HOST:PORT"
 	}
-	return &exitCodeError{fmt.Errorf("no server responds at %s\n%s", strings.Join(silent, ", "), advice), ExitConnection}
+	return &exitCodeError{fmt.Errorf("no server responds at %s\n%s", strings.Join(silent, ", "), advice),
+		ExitConnection}
 }
 
 // dialEndpoint opens a connection whose reads and writes fail after dialTimeout. It does not use the caller's
