@@ -22,13 +22,13 @@ import (
 	"go.opentelemetry.io/otel"
 	"google.golang.org/grpc/grpclog"
 
-	"github.com/keelson-db/keelson/internal/base/budget"
 	"github.com/keelson-db/keelson/internal/base/logging"
 	"github.com/keelson-db/keelson/internal/base/version"
 	"github.com/keelson-db/keelson/internal/cli"
 	"github.com/keelson-db/keelson/internal/cli/etcdctl"
 	"github.com/keelson-db/keelson/internal/config"
 	"github.com/keelson-db/keelson/internal/server"
+	"github.com/keelson-db/keelson/internal/service/budget"
 )
 
 func main() {
@@ -99,12 +99,7 @@ func serve(ctx context.Context, name string, args []string, joins bool) int {
 	}
 	defer writer.Close()
 	redirectLibraryLogs(log)
-	if os.Getenv("GOMEMLIMIT") == "" {
-		go budget.NewPlan(c.MemoryLimit).LimitRuntime(ctx)
-	}
-	if os.Getenv("GOGC") == "" {
-		go budget.LimitGrowth(ctx)
-	}
+	go budget.SteerCollector(ctx, c.MemoryLimit)
 
 	var welcome string
 	if name != etcdName && isNew(c.DataDir) && writer.IsInteractive() && logging.IsTerminal(os.Stdout) {

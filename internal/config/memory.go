@@ -3,8 +3,8 @@ package config
 import (
 	"fmt"
 
-	"github.com/keelson-db/keelson/internal/base/budget"
 	"github.com/keelson-db/keelson/internal/base/units"
+	"github.com/keelson-db/keelson/internal/service/budget"
 )
 
 // memoryLimit binds a size that is 0 or enough to run a member.

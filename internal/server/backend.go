@@ -6,11 +6,11 @@ import (
 
 	"github.com/keelson-db/keelson/internal/api/rpc"
 	"github.com/keelson-db/keelson/internal/backup"
-	"github.com/keelson-db/keelson/internal/base/budget"
 	"github.com/keelson-db/keelson/internal/base/metrics"
 	"github.com/keelson-db/keelson/internal/base/pause"
 	"github.com/keelson-db/keelson/internal/config"
 	"github.com/keelson-db/keelson/internal/replication"
+	"github.com/keelson-db/keelson/internal/service/budget"
 	"github.com/keelson-db/keelson/internal/state"
 )
 

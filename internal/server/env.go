@@ -15,10 +15,10 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"golang.org/x/sys/unix"
 
-	"github.com/keelson-db/keelson/internal/base/budget"
 	"github.com/keelson-db/keelson/internal/base/logging"
 	"github.com/keelson-db/keelson/internal/config"
 	"github.com/keelson-db/keelson/internal/server/bootstrap"
+	"github.com/keelson-db/keelson/internal/service/budget"
 	"github.com/keelson-db/keelson/internal/storage/diskspace"
 )
 
@@ -44,7 +44,7 @@ type Env struct {
 	// ReportProgress shows the operator a line about the progress of joining a cluster; it may be nil.
 	ReportProgress func(line string)
 
-	memory       budget.Plan        // divides --memory-limit
+	memory       budget.Limit       // the memory limit at the start, which sizes the caches
 	plainFS      vfs.FS             // FS as the caller has set it
 	space        *diskspace.Guard   // guards FS
 	restarted    bool               // an earlier run in the same process has ended

@@ -25,6 +25,6 @@ func newGRPC(c *config.Config, deps rpc.Deps, services *rpc.Services) grpcServer
 		return grpc.NewServer(append(rpc.ServerOptions(deps), grpc.Creds(web.Credentials()))...)
 	}
 	o := rpc.TransportOptions(deps)
-	o.Credentials, o.Admit, o.Calls = web.Credentials(), services.Admit, services.Gate().Calls
+	o.Credentials, o.Admit = web.Credentials(), services.Admit
 	return grpchttp2.NewServer(o)
 }

@@ -164,7 +164,7 @@ func (d *clientListeners) build(s *Server) error {
 		d.httpServer.RegisterOnShutdown(kv.EndWatches)
 	}
 	d.metricsServer = web.NewServer(web.NewMetricsHandler(o), s.log)
-	clients, probes, err := connLimits(s.budget.Connections())
+	clients, probes, err := connLimits(s.env.memory.Connections())
 	if err != nil {
 		return err
 	}
@@ -181,14 +181,13 @@ func (d *clientListeners) build(s *Server) error {
 	return nil
 }
 
-// connLimits returns the limits for client connections and for connections to the metrics ports; nil if the limit for
-// open files is unknown.
+// connLimits returns the limits for client connections and for connections to the metrics ports.
 func connLimits(byMemory int) (clients, probes *web.ConnLimit, err error) {
 	files, err := divideFileLimit(metrics.DescriptorLimit())
-	if byMemory > 0 && (files.connections == 0 || byMemory < files.connections) {
+	if files.connections == 0 || byMemory < files.connections {
 		files.connections = byMemory
 	}
-	if err != nil || files.connections == 0 {
+	if err != nil {
 		return nil, nil, err
 	}
 	return web.NewConnLimit(files.connections), web.NewConnLimit(metricsConnections), nil

@@ -12,7 +12,6 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/keelson-db/keelson/internal/api/rpc"
-	"github.com/keelson-db/keelson/internal/base/budget"
 	"github.com/keelson-db/keelson/internal/base/ctxtime"
 	"github.com/keelson-db/keelson/internal/base/envelope"
 	"github.com/keelson-db/keelson/internal/base/logging"
@@ -23,6 +22,7 @@ import (
 	"github.com/keelson-db/keelson/internal/replication"
 	"github.com/keelson-db/keelson/internal/replication/stepaside"
 	"github.com/keelson-db/keelson/internal/service/authn"
+	"github.com/keelson-db/keelson/internal/service/budget"
 	"github.com/keelson-db/keelson/internal/service/lessor"
 	"github.com/keelson-db/keelson/internal/service/lock"
 	"github.com/keelson-db/keelson/internal/service/maintenance"
@@ -105,7 +105,7 @@ func open(ctx context.Context, c *config.Config, env Env) (_ *Server, err error)
 		}
 	}
 	env.guardDisk(c)
-	env.memory = budget.NewPlan(c.MemoryLimit)
+	env.memory = budget.FindLimit(c.MemoryLimit)
 	if env.FS, err = openEncryption(ctx, c, env.FS); err != nil {
 		return nil, fmt.Errorf("--encryption-key: %w", err)
 	}
@@ -191,7 +191,7 @@ func (s *Server) leadership() leadership { return leadership{s.replica, s.data.m
 // buildEngine builds the packages of the engine layer except the replica.
 func (s *Server) buildEngine() {
 	kv := s.data.machine.KV()
-	s.hub = watch.New(kv, watch.Options{Seed: s.env.Seed, QueueBytes: s.budget.WatchQueues()})
+	s.hub = watch.New(kv, watch.Options{Seed: s.env.Seed, QueueBytes: s.env.memory.WatchQueues()})
 	s.lessor = lessor.New(lessor.Options{
 		Leases: s.data.machine.Leases(), Proposer: s.replica, Leadership: s.leadership(),
 		ElectionTimeout: s.config.ElectionTimeout, RenewedByLog: s.config.Datastore != "", Metrics: s.metrics.Lease, Logger: s.log,
@@ -223,21 +223,25 @@ func (s *Server) openServices(ctx context.Context) (err error) {
 func (s *Server) buildServices() {
 	c, members := s.config, s.data.machine.Members()
 	deps := rpc.Deps{
-		Replica: s.replica, Machine: s.data.machine, Hub: s.hub, Clock: s.lessor, Metrics: s.metrics, Log: s.log, Pauses: s.pauses,
-		ClusterID: members.ClusterID(), MemberID: uint64(members.LocalID()),
-		Version: version.EtcdAPI(), StorageVersion: storageVersion, ProductVersion: version.Keelson(),
-		Tokens: s.tokens, ClientCertAuth: c.ClientTLS.ClientCertAuth, Quota: s.jobs.quota,
-		Lock: lock.New(s.loopback.conn), Delegation: s.loopback.delegation, Stats: s.tracing.handler(),
-		AuditHandler: s.audit.handler, AuditPolicy: c.AuditPolicy,
-		DatabaseBytes:    s.databaseBytes,
-		Defragment:       s.jobs.reclaimer.Defragment,
-		DiskFull:         s.refusesForDisk,
-		StepAside:        s.aside,
-		Backups:          s.backupStatus,
-		KeyFailing:       c.EncryptionKeys.Failing,
-		ExtensiveMetrics: c.MetricsLevel == "extensive",
-		Seed:             s.env.Seed,
-		Budget:           s.budget,
+		Replica: s.replica, Machine: s.data.machine, Hub: s.hub, Clock: s.lessor,
+		Space: s.jobs.quota, Budget: s.budget, StepAside: s.aside, Seed: s.env.Seed,
+		Identity: rpc.Identity{
+			ClusterID: members.ClusterID(), MemberID: uint64(members.LocalID()),
+			Version: version.EtcdAPI(), StorageVersion: storageVersion, ProductVersion: version.Keelson(),
+		},
+		Security: rpc.Security{
+			Tokens: s.tokens, ClientCertAuth: c.ClientTLS.ClientCertAuth,
+			AuditHandler: s.audit.handler, AuditPolicy: c.AuditPolicy,
+		},
+		Observers: rpc.Observers{
+			Metrics: s.metrics, ExtensiveMetrics: c.MetricsLevel == "extensive",
+			Log: s.log, Pauses: s.pauses, Stats: s.tracing.handler(),
+		},
+		LocalStore: rpc.LocalStore{
+			DatabaseBytes: s.databaseBytes, Defragment: s.jobs.reclaimer.Defragment, DiskFull: s.refusesForDisk,
+			KeyFailing: c.EncryptionKeys.Failing, Backups: s.backupStatus,
+		},
+		Recipes: rpc.Recipes{Lock: lock.New(s.loopback.conn), Delegation: s.loopback.delegation},
 		Limits: rpc.Limits{
 			MaxTxnOps: int(c.MaxTxnOps), MaxRequestBytes: int(c.MaxRequestBytes), MaxConcurrentStreams: c.MaxConcurrentStreams,
 			KeepAliveInterval: c.GRPCKeepAliveInterval, KeepAliveTimeout: c.GRPCKeepAliveTimeout,
@@ -252,6 +256,7 @@ func (s *Server) buildServices() {
 	s.services.Register(s.grpc)
 	s.loopback.register(s.services, deps)
 	s.observeMetrics()
+	s.metrics.Add(s.indexMetric())
 }
 
 // Ready returns a channel that is closed when the member serves clients.
@@ -433,7 +438,7 @@ func (s *Server) engineGoroutines(ctx context.Context) []func() error {
 	}
 	return append(all, []func() error{
 		bind(s.hub.Run), bind(s.lessor.Run), bind(s.services.Run), bind(s.pauses.Run), bind(s.aside.Run),
-		bind(s.budget.Run), bind(s.watchIndexSize), bind(s.offerBackups),
+		bind(s.budget.Run), bind(s.followMemory), bind(s.offerBackups),
 		bind(s.env.space.Run), bind(s.jobs.reclaimer.Run), bind(s.jobs.reclaimer.RunLimit),
 		bind(s.jobs.revisionGC.Run), bind(s.jobs.quota.Run), bind(s.jobs.compactor.Run), bind(s.watchClocks),
 		bind(s.jobs.checksumVerifier.Run), bind(s.jobs.levelUpgrader.Run), bind(s.newPurger().Run),

@@ -64,7 +64,7 @@ func (f *modelFixture) compareView() {
 	for range 2 {
 		r := f.gen.readTxn()
 		want, refused := f.gen.m.read(r)
-		got, err := ReadTxn(f.t.Context(), view, r)
+		got, _, err := ReadTxn(f.t.Context(), view, r)
 		if !sameError(err, refused) || err == nil && !proto.Equal(got, want) {
 			f.t.Fatalf("read %v:\nmachine: %v, %v\nmodel:   %v, %v", r, err, got, refused, want)
 		}

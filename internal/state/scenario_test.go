@@ -77,7 +77,7 @@ func (s *scenario) read(lines *script, out *strings.Builder) {
 	defer view.Close()
 	head := lines.lines[0]
 	lines.lines = lines.lines[1:]
-	a, err := ReadTxn(s.t.Context(), view, lines.txn(indent(head)))
+	a, _, err := ReadTxn(s.t.Context(), view, lines.txn(indent(head)))
 	if err != nil {
 		fmt.Fprintf(out, "error: %v\n", err)
 		return

@@ -161,27 +161,34 @@ func txHeader(tx *mvcc.Tx) *pb.ResponseHeader {
 }
 
 // ReadTxn executes a read-only transaction on a view, without the log. Both branches may contain only ranges.
-func ReadTxn(ctx context.Context, view *mvcc.View, r *pb.TxnRequest) (*pb.TxnResponse, error) {
+// If one of them has a mvcc.Rest, ReadTxn also returns that of each range, and the caller must close them.
+func ReadTxn(ctx context.Context, view *mvcc.View, r *pb.TxnRequest) (*pb.TxnResponse, []*mvcc.Rest, error) {
 	p, err := compareToPath(view, r)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	for _, op := range p.ops {
 		if err := checkRev(mvcc.Rev(op.GetRequestRange().GetRevision()), view.Rev(), view.CompactRev()); err != nil {
-			return nil, err
+			return nil, nil, err
 		}
 	}
 	response := &pb.TxnResponse{Succeeded: p.succeeded, Responses: make([]*pb.ResponseOp, len(p.ops))}
+	var rests []*mvcc.Rest
 	for i, op := range p.ops {
 		result, err := view.Range(ctx, Query(op.GetRequestRange()))
-		if err != nil {
-			return nil, err
+		var one *pb.RangeResponse
+		if err == nil {
+			if result.Rest != nil {
+				rests = append(rests, make([]*mvcc.Rest, len(p.ops)-len(rests))...)
+				rests[i] = result.Rest
+			}
+			one, err = rangeResponse(result)
 		}
-		one, err := rangeResponse(result)
 		if err != nil {
-			return nil, err
+			mvcc.CloseRests(rests...)
+			return nil, nil, err
 		}
 		response.Responses[i] = &pb.ResponseOp{Response: &pb.ResponseOp_ResponseRange{ResponseRange: one}}
 	}
-	return response, nil
+	return response, rests, nil
 }

@@ -237,7 +237,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "Cluster {{ $labels.job }} refuses requests: {{ $labels.prefix }}{{ $labels.user }} is at its limit on {{ $labels.resource }}."
+          summary: "Cluster {{ $labels.job }} holds requests back: {{ $labels.prefix }}{{ $labels.user }} is at its limit on {{ $labels.resource }}."
           description: >-
             Other prefixes and users are not affected. keelson doctor names the clients. Repair them, or raise the limit with
             keelson quota set.

@@ -2,50 +2,43 @@ package admission
 
 import (
 	"context"
-	"errors"
 	"net/http"
 	"net/http/httptest"
 	"testing"
+	"testing/synctest"
 
 	"google.golang.org/grpc/metadata"
 
-	"github.com/keelson-db/keelson/internal/base/budget"
+	"github.com/keelson-db/keelson/internal/service/budget"
 	"github.com/keelson-db/keelson/internal/service/meter"
 )
 
-// TestHTTPListCountsForItsPage reads chunks for an HTTP request, which cancels the range when its page is full.
+// TestHTTPListCountsForItsPage streams a range for an HTTP request, which cancels the stream when its page is full.
 func TestHTTPListCountsForItsPage(t *testing.T) {
-	b := budget.New(budget.NewPlan(512 << 20))
-	gate := New(b, func(context.Context) meter.Client { return meter.Client{} })
-	check := func(when string, low, high int64) {
-		t.Helper()
-		for _, pool := range b.Status() {
-			if pool.Name == "reads" && (pool.Used < low || pool.Used > high) {
-				t.Errorf("%s, the list holds %d bytes, want %d to %d", when, pool.Used, low, high)
+	synctest.Test(t, func(t *testing.T) {
+		b := budget.New(budget.MinLimit) // a page is all that one connection gets
+		gate := New(b, func(context.Context) meter.Client { return meter.Client{} })
+		request := httptest.NewRequestWithContext(t.Context(), http.MethodGet, "/kv/", nil)
+		probe := b.NewShare(t.Context(), budget.Holder{Connection: request.RemoteAddr}, nil)
+		hasRoom := func() bool {
+			synctest.Wait()
+			return probe.TryAcquire(budget.Reads, 0)
+		}
+		list := func(_ http.ResponseWriter, r *http.Request) {
+			call, cancel := context.WithCancel(r.Context())
+			id := call.Value(exchangeKey{}).(string)
+			memory := gate.Reading(metadata.NewIncomingContext(call, metadata.Pairs(exchangeHeader, id)), 1)
+			memory.Stream = true
+			err := memory.Need(100 << 10)
+			cancel()
+			if err != nil || hasRoom() {
+				t.Errorf("the page does not count while it is sent: %v", err)
 			}
 		}
-	}
-	const chunk, page = 100 << 10, pageBytes * httpCopies
-	list := func(_ http.ResponseWriter, r *http.Request) {
-		id := r.Context().Value(exchangeKey{}).(string)
-		memory := gate.Reading(metadata.NewIncomingContext(r.Context(), metadata.Pairs(exchangeHeader, id)), 1)
-		read := func(result error) {
-			t.Helper()
-			if err := memory.Read(true, func() error { return errors.Join(memory.Need(chunk), result) }); !errors.Is(err, result) {
-				t.Fatal(err)
-			}
-			memory.Sending()
-			memory.NextChunk(chunk)
+		handler := gate.Handler(http.HandlerFunc(list), func(*http.Request) bool { return false })
+		handler.ServeHTTP(httptest.NewRecorder(), request)
+		if !hasRoom() {
+			t.Error("the page still counts after the response")
 		}
-		memory.InChunks()
-		read(nil)
-		check("after a small chunk", chunk*httpCopies, 2*chunk*httpCopies)
-		read(nil)
-		check("after two", page, page)
-		read(context.Canceled)
-		check("while it sends the page", page, page)
-	}
-	request := httptest.NewRequestWithContext(t.Context(), http.MethodGet, "/kv/", nil)
-	gate.Handler(http.HandlerFunc(list), func(*http.Request) bool { return false }).ServeHTTP(httptest.NewRecorder(), request)
-	check("in the end", 0, 0)
+	})
 }

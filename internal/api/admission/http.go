@@ -13,8 +13,8 @@ import (
 	"google.golang.org/grpc/metadata"
 
 	"github.com/keelson-db/keelson/internal/api/grpchttp2"
-	"github.com/keelson-db/keelson/internal/base/budget"
 	"github.com/keelson-db/keelson/internal/base/caller"
+	"github.com/keelson-db/keelson/internal/service/budget"
 )
 
 const (
@@ -23,9 +23,7 @@ const (
 	// writeBytes is how much of a response is written at once, so that a slow client shows progress.
 	writeBytes = 64 << 10
 	// unknownBodyBytes is the assumed size of a large body without a Content-Length.
-	unknownBodyBytes = 2 << 20
-	// maxBodyBytes is the most that a body counts for, whatever length it claims.
-	maxBodyBytes = 16 << 20
+	unknownBodyBytes = 1 << 20
 	// streamWindowBytes is how much of a stream the server's connection to itself buffers; gRPC would grow it to 16 MiB.
 	streamWindowBytes = 64 << 10
 	// connWindowBytes is the flow-control window of that connection.
@@ -38,47 +36,38 @@ type exchangeKey struct{}
 // exchange is an HTTP request and its response. It implements budget.Peer.
 type exchange struct {
 	http.ResponseWriter
-	client  budget.Client
+	gate    *Gate
+	holder  budget.Holder
+	ctx     context.Context // ends with the handler
 	cancel  context.CancelCauseFunc
 	moved   atomic.Int64
 	blocked atomic.Int32 // reads and writes in progress that count as waiting for the client
-	// upgraded counts the messages in place of the body if the request becomes a WebSocket; nil if they are not counted.
+	// upgraded counts the messages in place of the body if the request becomes a WebSocket; nil if it cannot.
 	upgraded *countedBody
 
-	mu       sync.Mutex
-	response *budget.Share
-	request  *budget.Share
-	ended    bool
+	mu    sync.Mutex
+	share *budget.Share // nil until the request or the response is large
+	ended bool
 }
 
-// Handler counts the requests of a handler that calls the services over a connection with DialOptions. The function endless
-// reports whether a request's body is a stream of messages, which is not counted.
+// Handler counts the requests of a handler that calls the services over a connection with DialOptions. The function
+// endless reports whether a request's body is a stream of messages, which is not counted.
 func (g *Gate) Handler(next http.Handler, endless func(*http.Request) bool) http.Handler {
-	if g == nil {
-		return next
-	}
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		from, id := caller.FromRequest(r), rand.Text()
-		ctx, cancel := context.WithCancelCause(context.WithValue(r.Context(), exchangeKey{}, id))
-		defer cancel(nil)
-		e := &exchange{ResponseWriter: w, cancel: cancel, client: budget.Client{User: from.CertificateName, Address: from.Address, Connection: r.RemoteAddr}}
-		if r.ProtoMajor > 1 { // otherwise the limit of connections applies
-			call, err := g.budget.Calls.Take(e.client, budget.CallBytes)
-			if err != nil {
-				refuse(w, err)
-				return
-			}
-			defer call.Release()
-		}
+		e := &exchange{ResponseWriter: w, gate: g}
+		e.holder.User, e.holder.Address, e.holder.Connection = from.CertificateName, from.Address, r.RemoteAddr
+		e.ctx, e.cancel = context.WithCancelCause(context.WithValue(r.Context(), exchangeKey{}, id))
+		defer e.end()
 		g.exchanges.Store(id, e)
 		defer g.exchanges.Delete(id)
-		defer e.end()
-		r = r.WithContext(ctx)
-		body := &countedBody{Reader: r.Body, Closer: r.Body, exchange: e, ctx: ctx, pool: g.budget.Requests}
+		r = r.WithContext(e.ctx)
+		body := &countedBody{Reader: r.Body, Closer: r.Body, exchange: e}
 		switch {
 		case r.ContentLength > budget.SmallBytes:
 			if err := body.admit(r.ContentLength); err != nil {
-				refuse(w, err)
+				w.Header().Set("Retry-After", "1")
+				http.Error(w, err.Error(), http.StatusTooManyRequests)
 				return
 			}
 			r.Body = body
@@ -90,11 +79,6 @@ func (g *Gate) Handler(next http.Handler, endless func(*http.Request) bool) http
 		}
 		next.ServeHTTP(e, r)
 	})
-}
-
-func refuse(w http.ResponseWriter, err error) {
-	w.Header().Set("Retry-After", "1")
-	http.Error(w, err.Error(), http.StatusTooManyRequests)
 }
 
 // DialOptions returns the options with which a connection of the server to itself names the exchange of each call.
@@ -124,36 +108,21 @@ func (g *Gate) exchangeOf(ctx context.Context) *exchange {
 	return e
 }
 
-// takeShare removes the share of an earlier response, if there is one.
-func (e *exchange) takeShare() *budget.Share {
+// shareFor returns the share of the exchange. The first caller decides whom it is for.
+func (e *exchange) shareFor(h budget.Holder) *budget.Share {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	s := e.response
-	e.response = nil
-	return s
-}
-
-// keepShare holds the share of a response until the exchange ends.
-func (e *exchange) keepShare(s *budget.Share) { e.keep(&e.response, s) }
-
-func (e *exchange) keep(slot **budget.Share, s *budget.Share) {
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	if e.ended {
-		s.Release()
-		return
+	if e.share == nil {
+		e.share = e.gate.budget.NewShare(e.ctx, h, e)
 	}
-	(*slot).Release()
-	*slot = s
-	s.Watch(e)
+	return e.share
 }
 
 func (e *exchange) end() {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	e.ended = true
-	e.request.Release()
-	e.response.Release()
+	e.cancel(nil)
 }
 
 // Progress implements budget.Peer.
@@ -207,22 +176,15 @@ type countedBody struct {
 	io.Reader
 	io.Closer
 	exchange *exchange
-	ctx      context.Context
-	pool     *budget.Pool
 	read     int64
 	admitted bool
 }
 
-// admit waits for the memory of a body. One that is too large is left to the handler, which knows the limit.
+// admit waits for the memory of a body.
 func (b *countedBody) admit(bytes int64) error {
-	s, err := b.pool.Acquire(b.ctx, b.exchange.client, min(min(bytes, maxBodyBytes)*httpCopies, b.pool.Largest()))
-	if err == nil {
-		b.admitted = true
-		expiry := time.AfterFunc(requestHoldTime, s.Release)
-		context.AfterFunc(b.ctx, func() { expiry.Stop() })
-		b.exchange.keep(&b.exchange.request, s)
-	}
-	return err
+	e := b.exchange
+	b.admitted = true
+	return e.gate.acquireRequest(e.ctx, e.shareFor(e.holder), bytes)
 }
 
 // Read implements io.Reader.

@@ -133,8 +133,8 @@ func Size(response any) int {
 	switch m := response.(type) {
 	case *Encoded:
 		return m.Bufs.Len()
-	case *PartialRange:
-		return m.size
+	case *Partial:
+		return int(m.size)
 	case *responseBuffer:
 		return len(m.b)
 	case proto.Message:

@@ -3,13 +3,12 @@ package grpchttp2
 import (
 	"bytes"
 	"context"
-	"net/http"
 	"time"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"github.com/keelson-db/keelson/internal/base/budget"
+	"github.com/keelson-db/keelson/internal/service/budget"
 )
 
 // admission says whether Options.Admit lets a call receive its request.
@@ -23,69 +22,41 @@ const (
 )
 
 const (
-	// RefusalDelay is how long a refusal takes. Clients repeat a call at once, and thousands of them would leave no time for any other work.
-	RefusalDelay = 250 * time.Millisecond
-	// refusalGap is the time between two refusals on one connection, as long as none takes more than maxRefusalDelay.
-	refusalGap      = 5 * time.Millisecond
-	maxRefusalDelay = 2 * time.Second
-	// maxUncounted is how many calls of a connection may wait for their refusal outside its tally. Further ones get it at once.
-	maxUncounted = 1024
+	// RefusalDelay is how long a refusal takes. Clients repeat a call at once, so with a shorter delay the refusals
+	// of a flood would take the time that the admitted calls need.
+	RefusalDelay = time.Second
+	// maxUnaskedBytes is how much of small requests may be in progress without Options.Admit. They are served in the
+	// order of their arrival, so more would spare more of them the asking, and let a flood delay all others.
+	maxUnaskedBytes = 1 << 20
+	// minCostBytes is the least that a request counts for, because serving it takes time too.
+	minCostBytes = 512
+	// headroom is how many more of its size must fit for a request to go unasked. A flood thus leaves room for
+	// requests that are smaller than its own, such as the renewal of a lock.
+	headroom = 16
 )
 
-// heldBack reports whether the call has to wait for Options.Admit, and asks when the length of the request is known. Until
-// the answer, the stream's window does not grow and the handler does not start. The lock is held.
-func (k *call) heldBack() bool {
-	undecided := k.in.firstLen > 0 && k.admission == notAsked && !k.started && !k.in.tooLong() && k.conn.server.options.Admit != nil
-	if undecided && (k.in.firstLen > maxStartedBytes || k.in.ready() && !k.joinBacklog()) {
-		k.admission, k.asked = asking, true
-		k.borrowed = bytes.Clone(k.borrowed) // the read buffer is about to be reused
-		k.conn.server.workers.run(admitTask{k, k.cost()})
+// holdBack makes a call ask Options.Admit if it has to, and reports whether the call is waiting for the answer. Until
+// then, the stream's window does not grow and the handler does not start. The lock is held.
+func (k *call) holdBack() bool {
+	server := k.conn.server
+	if k.in.firstLen == 0 || k.admission != notAsked || k.started || k.in.tooLong() || server.options.Admit == nil {
+		return k.admission == asking || k.admission == refused
 	}
-	return k.admission == asking || k.admission == refused
-}
-
-// admitCall starts a call if the tally of its connection has room. etcd's clients repeat a refused write only after
-// DeadlineExceeded, and open a stream again only after Unavailable. The lock is held.
-func (c *conn) admitCall(k *call) {
-	err := c.tally.Add(budget.CallBytes)
-	if err == nil {
-		c.startCall(k)
-		return
+	cost := max(k.in.firstLen, minCostBytes)
+	if cost <= budget.SmallBytes {
+		if k.method.start == nil || !k.in.ready() {
+			return false
+		}
+		if server.unasked.Load()+headroom*int64(cost) <= maxUnaskedBytes {
+			k.unasked = int64(cost)
+			server.unasked.Add(k.unasked)
+			return false
+		}
 	}
-	st := status.New(codes.Unavailable, err.Error())
-	if k.method.stream == nil {
-		st = status.New(codes.DeadlineExceeded, err.Error())
-	}
-	if c.uncounted >= maxUncounted {
-		c.rejectCall(k, st, http.StatusOK)
-		return
-	}
-	c.uncounted++
-	k.uncounted = true
-	k.refuse(st)
-	c.startCall(k)
-}
-
-// refuse discards what a call has received and will receive, and ends it after a delay. The lock is held.
-func (k *call) refuse(st *status.Status) {
-	k.admission = refused
-	k.in.free()
-	time.AfterFunc(k.conn.refusals.delay(time.Now()), func() {
-		k.conn.out.Lock()
-		k.end(st, false)
-		k.conn.out.flushAsync()
-		k.cancel()
-	})
-}
-
-// refusals spaces the refusals of a connection, so that more callers do not repeat their calls more often.
-type refusals struct{ last time.Time }
-
-// delay returns how long the next refusal takes.
-func (r *refusals) delay(now time.Time) time.Duration {
-	delay := min(max(r.last.Sub(now), 0)+refusalGap, maxRefusalDelay)
-	r.last = now.Add(delay)
-	return max(delay, RefusalDelay)
+	k.admission, k.asked = asking, true
+	k.borrowed = bytes.Clone(k.borrowed) // the read buffer is about to be reused
+	server.workers.run(admitTask{k, cost})
+	return true
 }
 
 // admitTask waits until a call is admitted, and lets it go on.
@@ -94,16 +65,20 @@ type admitTask struct {
 	bytes int
 }
 
-// run implements task.
+// run implements task. A refused call discards its request at once, and needs no goroutine until it is answered.
 func (t admitTask) run() {
 	k, out := t.call, &t.call.conn.out
-	err := k.conn.server.options.Admit(k, t.bytes)
-	if out.Lock(); err != nil {
-		k.refuse(asStatus(err))
+	share, err := k.conn.server.options.Admit(k, t.bytes)
+	out.Lock()
+	if err != nil {
+		k.admission = refused
+		k.in.free()
+		k.borrowed = nil
 		out.Unlock()
+		time.AfterFunc(RefusalDelay, func() { k.abort(asStatus(err)) })
 		return
 	}
-	k.admission = admitted
+	k.admission, k.share = admitted, share
 	begin := !k.closed && k.requestReady()
 	k.started = begin
 	k.sendWindowUpdate()
@@ -111,6 +86,22 @@ func (t admitTask) run() {
 	if begin {
 		k.run()
 	}
+}
+
+// abort ends a call from outside its handler. It does not block.
+func (k *call) abort(st *status.Status) {
+	k.conn.out.Lock()
+	k.end(st, false)
+	k.conn.out.flushAsync()
+	k.cancel()
+}
+
+// Share returns to a handler the share that Options.Admit has given its call, or nil.
+func Share(ctx context.Context) *budget.Share {
+	if k, ok := ctx.Value(callKey{}).(*call); ok {
+		return k.share
+	}
+	return nil
 }
 
 // Peer returns the client's end of a call, or nil for a call of another server.
@@ -123,37 +114,32 @@ func Peer(ctx context.Context) budget.Peer {
 
 // Progress implements budget.Peer.
 func (k *call) Progress() (moved int64, awaited bool) {
-	k.conn.out.Lock()
-	defer k.conn.out.Unlock()
+	out := &k.conn.out
+	out.Lock()
+	defer out.Unlock()
 	if !k.started {
 		return int64(k.in.size), true
 	}
 	// The goroutine of a call may also be blocked in a write to the connection.
-	return k.sentBytes, k.sending.remaining > 0 || k.headerSent && k.conn.out.writing && k.conn.out.sameWrite(&k.writeSeen)
+	blocked := k.headerSent && out.writing && out.writes == k.writeSeen
+	k.writeSeen = out.writes
+	return k.sentBytes, k.sending.remaining > 0 || blocked
 }
 
-// sameWrite reports whether no write has ended since the last call with this variable.
-func (o *output) sameWrite(seen *uint64) bool {
-	same := *seen == o.writes
-	*seen = o.writes
-	return same
-}
-
-// Drop implements budget.Peer. It also closes a connection whose client reads nothing at all, because the call's goroutine
-// may be the one that writes.
+// Drop implements budget.Peer. It also closes a connection whose client reads nothing at all, because the call's
+// goroutine may be the one that writes.
 func (k *call) Drop(reason error) {
-	c := k.conn
-	c.out.Lock()
-	k.end(status.New(codes.Unavailable, reason.Error()), false)
-	seen := c.out.writes
-	c.out.flushAsync()
-	k.cancel()
+	out := &k.conn.out
+	out.Lock()
+	seen := out.writes
+	out.Unlock()
+	k.abort(status.New(codes.Unavailable, reason.Error()))
 	time.AfterFunc(lingerTime, func() {
-		c.out.Lock()
-		stuck := c.out.writing && c.out.sameWrite(&seen)
-		c.out.Unlock()
+		out.Lock()
+		stuck := out.writing && out.writes == seen
+		out.Unlock()
 		if stuck {
-			c.close()
+			k.conn.close()
 		}
 	})
 }

@@ -9,6 +9,7 @@ import (
 	"google.golang.org/grpc/metadata"
 
 	"github.com/keelson-db/keelson/internal/base/notify"
+	"github.com/keelson-db/keelson/internal/service/budget"
 )
 
 // call is one RPC: its stream, its context and the data it has received. It is allocated as one object and
@@ -44,10 +45,11 @@ type call struct {
 	canReceive notify.Wakeup // nil until a receiver waits
 
 	admission  admission
-	backlogged int    // bytes of the request in the backlog
-	uncounted  bool   // the tally of the connection had no room
-	sentBytes  int64  // of all messages
-	writeSeen  uint64 // output.writes at the last call of Progress
+	share      *budget.Share // from Options.Admit; set before the handler starts
+	unasked    int64         // what the request counts for in Server.unasked
+	midMessage bool          // a part of a message was sent, and the rest was not
+	sentBytes  int64         // of all messages
+	writeSeen  uint64        // output.writes at the last call of Progress
 
 	requestReceived bool // the request message was received, in a call that has only one
 	stream          stream

@@ -13,7 +13,6 @@ import (
 	"golang.org/x/net/http2"
 	"google.golang.org/grpc/peer"
 
-	"github.com/keelson-db/keelson/internal/base/budget"
 	"github.com/keelson-db/keelson/internal/base/caller"
 )
 
@@ -61,12 +60,8 @@ type conn struct {
 
 	calls         map[uint32]*call // calls whose streams are open
 	activeStreams int              // calls that count against MaxConcurrentStreams
-	tally         *budget.Tally    // of the same calls
-	uncounted     int              // those of them that the tally has refused
-	backlog       backlog
-	refusals      refusals
-	abandoned     int    // calls whose stream has ended while their handler still runs
-	lastID        uint32 // the highest stream ID that the client has opened
+	abandoned     int              // calls whose stream has ended while their handler still runs
+	lastID        uint32           // the highest stream ID that the client has opened
 	recentResets  [maxRecentResets]uint32
 	nextReset     int
 
@@ -116,9 +111,6 @@ func (c *conn) handshake() error {
 	}
 	client.Addr, client.LocalAddr = caller.Addr(c.net.RemoteAddr()), c.net.LocalAddr()
 	c.values = peer.NewContext(context.Background(), &client)
-	if calls := c.server.options.Calls; calls != nil {
-		c.tally = calls(c.values)
-	}
 	c.in = bufio.NewReaderSize(connReader{c}, readBufferBytes)
 	c.out.conn, c.out.direct = c.net, newDirectWriter(c.net)
 	c.framer = http2.NewFramer(&c.out, c.in)
@@ -235,12 +227,7 @@ func (c *conn) closeStream(k *call) {
 // releaseStream stops counting a call whose stream has ended and whose handler has returned. The lock is held.
 func (c *conn) releaseStream(k *call) {
 	c.activeStreams--
-	k.leaveBacklog()
-	if k.uncounted {
-		c.uncounted--
-	} else {
-		c.tally.Remove(budget.CallBytes)
-	}
+	c.server.unasked.Add(-k.unasked)
 	c.closeIfDrained()
 	c.out.written.Broadcast()
 }

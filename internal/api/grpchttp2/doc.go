@@ -25,6 +25,7 @@
 // larger messages take turns of one frame each; the writing goroutine appends these frames directly before
 // each write. When the client's connection window is exhausted, small messages wait too. When it opens, they
 // go first, with one frame of a large message after each maxFrameBytes of small ones. A PartialMessage is made while it is sent.
+// A call that ends in the middle of a message is reset, and gets no trailer.
 //
 // # Goroutines
 //
@@ -50,11 +51,11 @@
 //   - frames, headers and settings: maxFrameBytes, maxHeaderListBytes, maxContinuations, maxSettings
 //   - messages: Options.MaxRecvBytes and MaxSendBytes
 //   - data that a client may send before it is read: streamWindow, connWindow; a larger request waits for Options.Admit
-//   - small requests in progress, beyond which they wait for it too: maxBacklogBytes, freeBacklogBytes
+//   - small requests in progress, beyond which they wait for it too: maxUnaskedBytes
 //   - pending output: maxPendingBytes for senders; reading stops at maxUnwrittenBytes and maxUnwrittenControl, and slows
 //     down at maxWaitingSenders
-//   - calls: Options.MaxConcurrentStreams, Options.Calls, maxUncounted, maxAbandoned
-//   - time: Options.HandshakeTimeout, Options.Keepalive, drainTime, lingerTime, partStallTime, RefusalDelay, maxRefusalDelay
+//   - calls: Options.MaxConcurrentStreams, maxAbandoned
+//   - time: Options.HandshakeTimeout, Options.Keepalive, drainTime, lingerTime, RefusalDelay
 //
 // Not supported, unlike in gRPC's server: interceptors, stats handlers, channelz, binary logs,
 // grpc.SetSendCompressor and limits on a connection's age.

@@ -103,7 +103,7 @@ func (c *conn) acceptCall(k *call) error {
 		}
 		k.sendEncoding = q.encoding
 	}
-	c.admitCall(k)
+	c.startCall(k)
 	return nil
 }
 
@@ -134,7 +134,7 @@ func (c *conn) startCall(k *call) {
 	c.calls[k.id] = k
 	c.lastCall = k
 	c.activeStreams++
-	if (!k.method.singleRequest || k.in.ended) && k.admission != refused {
+	if !k.method.singleRequest || k.in.ended {
 		k.started = true
 		c.server.workers.run(k)
 	}

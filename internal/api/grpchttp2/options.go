@@ -10,7 +10,7 @@ import (
 	"google.golang.org/grpc/encoding"
 	"google.golang.org/grpc/keepalive"
 
-	"github.com/keelson-db/keelson/internal/base/budget"
+	"github.com/keelson-db/keelson/internal/service/budget"
 )
 
 // Defaults for the zero values in Options. They are those of gRPC's server.
@@ -36,12 +36,11 @@ type Options struct {
 	HandshakeTimeout time.Duration
 	// Keepalive sets when a silent client is pinged. Only Time and Timeout are used.
 	Keepalive keepalive.ServerParameters
-	// Admit waits until a call with a single request may receive and decode one of more than maxStartedBytes, or a
-	// smaller one beyond maxBacklogBytes. Its error ends the call. If it is nil, no call waits.
-	Admit func(call context.Context, bytes int) error
-	// Calls returns the tally for the calls of a connection, given a context with its peer. A call for which it has no room is
-	// refused. If Calls is nil, none is.
-	Calls func(conn context.Context) *budget.Tally
+	// Admit waits until a call with a single request may receive and decode one of more than budget.SmallBytes, or a
+	// smaller one beyond maxUnaskedBytes. Its error ends the call. If it is nil, no call waits.
+	Admit func(call context.Context, bytes int) (*budget.Share, error)
+	// Repeatable is the full name of the method that only reads, and that clients may therefore repeat.
+	Repeatable string
 }
 
 // withDefaults returns the options with defaults in place of zero values.

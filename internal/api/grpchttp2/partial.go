@@ -3,24 +3,17 @@ package grpchttp2
 import (
 	"context"
 	"encoding/binary"
-	"errors"
 	"runtime"
-	"time"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 )
 
-// partStallTime is how long a client may take for one part of a PartialMessage, which holds resources meanwhile.
-const partStallTime = time.Minute
-
-var errPartStalled = errors.New("keelson: the client has stalled: it accepted no more of a large response for a minute; try again")
-
-// PartialMessage is a response of which the codec encodes only the beginning. Each further part is made when the client has accepted
-// the one before it. A method may return one if TakesParts says so.
+// PartialMessage is a response that is made in parts, each when the client has accepted the one before it. A method
+// may return one if TakesParts says so.
 type PartialMessage interface {
-	// Missing returns the length in bytes of the parts that NextPart has not returned yet.
-	Missing() int
+	// Size returns the length of all parts together, in bytes.
+	Size() int64
 	// NextPart returns the next part, for the codec.
 	NextPart(context.Context) (any, error)
 	// Close is called once, when the message is sent or cannot be.
@@ -53,43 +46,30 @@ func (r *partialReply) run() {
 
 // sendParts sends a message and ends the call.
 func (k *call) sendParts(m PartialMessage) error {
-	s, err := k.encode(m, false)
-	if err != nil {
+	if err := k.checkLength(m.Size()); err != nil {
 		return err
 	}
-	missing := m.Missing()
-	size := int64(s.remaining-prefixBytes) + int64(missing)
-	if err := k.checkLength(size); err != nil {
-		s.bufs.Free()
-		return err
-	}
-	binary.BigEndian.PutUint32(s.prefix[1:], uint32(size))
-	stall := time.AfterFunc(partStallTime, func() { k.Drop(errPartStalled) })
-	defer stall.Stop()
-	for {
-		s.last = missing == 0
-		if err := k.sendAndFree(s); err != nil || s.last {
+	for missing := m.Size(); missing > 0; {
+		part, err := m.NextPart(k)
+		if err != nil {
 			return err
 		}
-		stall.Reset(partStallTime)
+		data, err := k.conn.server.options.Codec.Marshal(part)
+		if err != nil || int64(data.Len()) > missing {
+			data.Free()
+			return status.Errorf(codes.Internal, "keelson: a response is longer than announced, or invalid: %v", err)
+		}
+		s := sendBuffer{bufs: data, remaining: data.Len()}
+		if missing == m.Size() {
+			binary.BigEndian.PutUint32(s.prefix[1:], uint32(missing))
+			s.prefixPending, s.remaining = true, s.remaining+prefixBytes
+		}
+		missing -= int64(data.Len())
+		s.last, s.continued = missing == 0, missing > 0
+		if err := k.sendAndFree(s); err != nil {
+			return err
+		}
 		runtime.Gosched() // a fast client would keep this goroutine running for all of its time slice
-		if s, err = k.nextPart(m, missing); err != nil {
-			return err
-		}
-		missing -= s.remaining
 	}
-}
-
-// nextPart encodes the next part, which must fit the length that the client was told.
-func (k *call) nextPart(m PartialMessage, missing int) (sendBuffer, error) {
-	part, err := m.NextPart(k)
-	if err != nil {
-		return sendBuffer{}, err
-	}
-	data, err := k.conn.server.options.Codec.Marshal(part)
-	if n := data.Len(); err != nil || n == 0 || n > missing {
-		data.Free()
-		return sendBuffer{}, status.Errorf(codes.Internal, "keelson: a response lacks %d bytes, and its next part has %d: %v", missing, n, err)
-	}
-	return sendBuffer{bufs: data, remaining: data.Len()}, nil
+	return nil
 }

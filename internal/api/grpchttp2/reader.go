@@ -316,7 +316,8 @@ func (c *conn) deliver(k *call, data mem.Buffer, took int, ended bool) error {
 	}
 	k.in.put(data, took)
 	k.in.ended = k.in.ended || ended
-	begin := !k.heldBack() && !k.started && k.requestReady()
+	held := k.holdBack()
+	begin := !held && !k.started && k.requestReady()
 	k.started = k.started || begin
 	here := begin && k.startsOnReader()
 	k.sendWindowUpdate()

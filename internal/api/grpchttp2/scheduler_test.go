@@ -122,6 +122,8 @@ func (p *pipeClient) readFrames() []frame {
 			ended = f.StreamEnded()
 		case *http2.MetaHeadersFrame:
 			ended = f.StreamEnded()
+		case *http2.RSTStreamFrame:
+			ended = f.ErrCode == http2.ErrCodeCancel
 		}
 		all = append(all, frame{f.Header(), ended})
 	}

@@ -1,7 +1,9 @@
 package grpchttp2
 
 import (
+	"context"
 	"encoding/binary"
+	"errors"
 	"math"
 
 	"golang.org/x/net/http2"
@@ -161,6 +163,7 @@ func (k *call) appendData() int {
 	c.out.pending = k.sending.appendTo(b, n)
 	k.sendWindow -= int64(n)
 	k.sentBytes += int64(n)
+	k.midMessage = k.sending.remaining > 0 || k.sending.continued
 	c.out.window -= int64(n)
 	return n
 }
@@ -203,6 +206,10 @@ func (k *call) end(st *status.Status, returned bool) {
 // endStream appends the trailer and removes the call from the connection. The lock is held.
 func (k *call) endStream(st *status.Status) {
 	c := k.conn
+	if k.midMessage { // clients would report a trailer as a broken message, whatever it says
+		c.resetStream(k.id, k.resetCode(), k)
+		return
+	}
 	if c.out.err == nil {
 		if !k.headerSent && len(k.header) > 0 && k.appendHeader() != nil {
 			return // the client does not accept a header of that length, and the stream was reset
@@ -219,6 +226,16 @@ func (k *call) endStream(st *status.Status) {
 	c.closeStream(k)
 }
 
+// resetCode returns the code for a response that is cut short. etcd's client takes CANCEL for its own deadline if
+// that has passed, and otherwise repeats the call, which must not happen to a write that was executed. After
+// INTERNAL_ERROR it repeats nothing, and resumes its watches.
+func (k *call) resetCode() http2.ErrCode {
+	if k.request.path == k.conn.server.options.Repeatable || errors.Is(k.Err(), context.DeadlineExceeded) {
+		return http2.ErrCodeCancel
+	}
+	return http2.ErrCodeInternal
+}
+
 // sendBuffer is data to be sent: an optional message prefix, then buffers.
 type sendBuffer struct {
 	prefix        [prefixBytes]byte
@@ -226,6 +243,7 @@ type sendBuffer struct {
 	bufs          mem.BufferSlice
 	offset        int  // how much of the prefix or of the first buffer was sent
 	remaining     int  // unsent bytes
+	continued     bool // the message goes on in another sendBuffer
 	last          bool // the call ends after this message with status OK
 }
 

@@ -23,7 +23,7 @@ type Server struct {
 	workers workers
 	resumed resumer
 	buffers sync.Pool    // *[]byte of largeBuffer bytes, for busy connections
-	backlog atomic.Int64 // bytes in the backlogs of all connections
+	unasked atomic.Int64 // bytes of the small requests in progress that did not ask Options.Admit
 
 	mu         sync.Mutex
 	listeners  map[net.Listener]struct{}

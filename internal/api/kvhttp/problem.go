@@ -13,6 +13,7 @@ import (
 
 	"github.com/keelson-db/keelson/internal/replication/stepaside"
 	"github.com/keelson-db/keelson/internal/service/authn"
+	"github.com/keelson-db/keelson/internal/service/budget"
 	"github.com/keelson-db/keelson/internal/service/throttle"
 	"github.com/keelson-db/keelson/internal/state/quota"
 )
@@ -99,7 +100,7 @@ func problemOf(err error) *problem {
 	switch {
 	case strings.HasPrefix(text, quota.ErrExceeded.Error()):
 		return newProblem(http.StatusInsufficientStorage, "%s", text)
-	case strings.HasPrefix(text, throttle.ErrRate.Error()):
+	case strings.HasPrefix(text, throttle.ErrRate.Error()), strings.HasPrefix(text, budget.ErrBusy.Error()):
 		return newProblem(http.StatusTooManyRequests, "%s", text)
 	}
 	switch status.Code(err) {

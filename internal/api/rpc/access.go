@@ -129,9 +129,6 @@ func (a access) waitTokenApplied(ctx context.Context) bool {
 // invalid token is an error even if there is a certificate.
 func (a access) identify(ctx context.Context, view *rbac.View) (rbac.Identity, error) {
 	if text, ok := tokenFromContext(ctx); ok {
-		if a.tokens == nil {
-			return rbac.Identity{}, authn.ErrInvalidToken
-		}
 		return a.tokens.Identify(view, text)
 	}
 	if !a.clientCertAuth {

@@ -89,7 +89,7 @@ func (q *fullQuota) Admit(cost int64) error {
 
 func TestQuotaIsCheckedBeforeValidation(t *testing.T) {
 	quota := new(fullQuota)
-	h, ctx := newFixture(t, func(d *Deps) { d.Quota = quota }), context.Background()
+	h, ctx := newFixture(t, func(d *Deps) { d.Space = quota }), context.Background()
 	_, err := h.kv.Put(ctx, &pb.PutRequest{}) // the missing key is not reported either
 	wantError(t, "put", err, rpctypes.ErrGRPCNoSpace)
 	_, err = h.kv.Txn(ctx, &pb.TxnRequest{Success: ops(opPut(""))})

@@ -28,11 +28,7 @@ type authServer struct {
 	log     *slog.Logger
 }
 
-// authMethods returns no methods if there is no token provider, because users could not log in.
 func authMethods(d Deps) serviceMethods {
-	if d.Tokens == nil {
-		return serviceMethods{}
-	}
 	type header = *pb.ResponseHeader
 	s := &authServer{headers: d.headers(), access: d.access(), replica: d.Replica, log: d.Log}
 	return serviceMethods{unary: map[string]unaryMethod{

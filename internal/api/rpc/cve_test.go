@@ -168,7 +168,7 @@ func TestWatchFromKeyIsAuthorizedForWholeRange(t *testing.T) {
 // authentication.
 func TestAuthIsEnforcedWhileDatabaseIsFull(t *testing.T) {
 	quota := new(fullQuota)
-	w := newAuthFixture(t, func(d *Deps) { d.Quota = quota })
+	w := newAuthFixture(t, func(d *Deps) { d.Space = quota })
 	w.raiseAs(w.as(root), t, testMemberID, pb.AlarmType_NOSPACE)
 	for _, who := range []string{nobody, plain, ranger} {
 		want := rpctypes.ErrGRPCPermissionDenied

@@ -22,9 +22,6 @@ func (s defragmentServer) defragment(ctx context.Context, _ *pb.DefragmentReques
 		_ = s.Replica.LinearizableReadNotify(limited)
 		cancel()
 	}
-	if s.Defragment == nil {
-		return &pb.DefragmentResponse{}, nil
-	}
 	err := s.Defragment(ctx)
 	if errors.Is(err, storage.ErrDiskSpace) {
 		return nil, state.ErrNoSpace

@@ -9,7 +9,6 @@ import (
 
 	"github.com/keelson-db/keelson/internal/api/admission"
 	"github.com/keelson-db/keelson/internal/api/audit"
-	"github.com/keelson-db/keelson/internal/base/budget"
 	"github.com/keelson-db/keelson/internal/base/caller"
 	"github.com/keelson-db/keelson/internal/base/metrics"
 	"github.com/keelson-db/keelson/internal/base/pause"
@@ -18,6 +17,7 @@ import (
 	"github.com/keelson-db/keelson/internal/raft/replica"
 	"github.com/keelson-db/keelson/internal/replication"
 	"github.com/keelson-db/keelson/internal/replication/stepaside"
+	"github.com/keelson-db/keelson/internal/service/budget"
 	"github.com/keelson-db/keelson/internal/service/lock"
 	"github.com/keelson-db/keelson/internal/service/watch"
 	"github.com/keelson-db/keelson/internal/state"
@@ -86,78 +86,85 @@ type Tokens interface {
 	IdentifyDiagnostic(v *rbac.View, token string) (rbac.Identity, bool)
 }
 
-// Quota is the part of the space quota that the services need.
-type Quota interface {
+// Space is the room that --quota-backend-bytes and the disk leave. The quotas of prefixes are another matter.
+type Space interface {
 	// Admit returns state.ErrNoSpace if there is no room for cost more bytes. It is cheap.
 	Admit(cost int64) error
 }
 
-// Deps are the dependencies and settings of the services.
+// Deps are the dependencies and settings of the services. A field is required unless its comment says otherwise.
 type Deps struct {
-	Replica Replica
-	Machine *state.Machine
-	Hub     *watch.Hub
-	Clock   LeaseClock
-	Metrics *metrics.Set
-	Log     *slog.Logger
-	// AuditHandler writes the lines of the audit log that AuditPolicy selects; nil means no audit log.
-	AuditHandler slog.Handler
-	AuditPolicy  *audit.Policy
-	// Pauses tells how long the process was paused during a slow request. It may be nil.
-	Pauses *pause.Monitor
-
-	// Tokens identifies callers. If it is nil, there is no Auth service and every token is invalid.
-	Tokens Tokens
-	// ClientCertAuth identifies callers without a token by the CN of their client certificate.
-	ClientCertAuth bool
-	// Delegation names callers to the other services that Lock calls on their behalf.
-	Delegation *caller.Delegation
-	// Budget is the memory that clients may use; nil means no limit.
-	Budget *budget.Budget
-	// gate counts calls against Budget. New creates it.
-	gate *admission.Gate
-	// usage records a sample of the calls. New creates it.
-	usage *usageRecorder
-	// Lock implements the lock and election services, as a client of the other services with the caller's
-	// permissions. If it is nil, their methods return Unimplemented.
-	Lock *lock.Service
-	// Cluster is nil if the log is in a SQL datastore.
-	Cluster Cluster
-	// Leader sends requests to the leader if that is another member.
-	Leader LeaderClient
-	// Quota refuses requests that need more space than the quota allows; nil means no quota.
-	Quota Quota
-	// StepAside sends clients to other members while this one is sick; nil means never.
-	StepAside *stepaside.Monitor
-
-	ClusterID, MemberID uint64
-	Version             string // the etcd version reported to clients, such as "3.7.3"
-	StorageVersion      string // the etcd storage version reported to clients, such as "3.7.0"
-	ProductVersion      string // Keelson's own version
-
-	// DatabaseBytes returns the size of the database on disk and how many of its bytes hold data.
-	DatabaseBytes func() (total, inUse int64)
-	// Defragment frees the space of compacted versions; nil does nothing.
-	Defragment func(context.Context) error
-	// DiskFull reports whether this member refuses writes because of its disk; nil means never.
-	DiskFull func() bool
-	// Backups returns the state of the continuous backup, one element for each store; nil if there is none.
-	Backups func() []*keelsonpb.BackupStatus
-	// CatchingUp returns how far this member is from having caught up, or nil. It may be nil.
-	CatchingUp func() *catchup.Status
-	// ReadReplica returns the lag of this member if it is a read replica, or nil. It may be nil.
-	ReadReplica func() *keelsonpb.ReplicaStatus
-	// KeyFailing reports whether the encryption key cannot be used; nil if there is none.
-	KeyFailing func() bool
-	// Stats receives every call and message, for tracing; nil disables that.
-	Stats stats.Handler
-	// ExtensiveMetrics also records the duration of calls.
-	ExtensiveMetrics bool
+	Replica   Replica
+	Machine   *state.Machine
+	Hub       *watch.Hub
+	Clock     LeaseClock
+	Leader    LeaderClient       // sends requests to the leader if that is another member
+	Space     Space              // refuses the requests that there is no room for
+	Budget    *budget.Budget     // the memory that clients may use
+	StepAside *stepaside.Monitor // sends clients to other members while this one is sick; nil means never
 	// Seed starts the random sequence of lease IDs. It should differ at every start of a member; if it does
 	// not, an ID that is taken is detected and another one generated.
 	Seed uint64
 
+	Identity
+	Security
+	Observers
+	LocalStore
+	Recipes
+	Raft
 	Limits
+
+	gate  *admission.Gate // counts calls against Budget; New creates it
+	usage *usageRecorder  // records a sample of the calls; New creates it
+}
+
+// Identity is what a member tells clients about itself.
+type Identity struct {
+	ClusterID, MemberID uint64
+	Version             string // the etcd version, such as "3.7.3"
+	StorageVersion      string // the etcd storage version, such as "3.7.0"
+	ProductVersion      string // Keelson's own version
+}
+
+// Security identifies callers and records what they do.
+type Security struct {
+	Tokens Tokens
+	// ClientCertAuth identifies callers without a token by the CN of their client certificate.
+	ClientCertAuth bool
+	// AuditHandler writes the lines of the audit log that AuditPolicy selects; nil means no audit log.
+	AuditHandler slog.Handler
+	AuditPolicy  *audit.Policy
+}
+
+// Observers measure and log the calls.
+type Observers struct {
+	Metrics          *metrics.Set
+	ExtensiveMetrics bool // also record the duration of calls
+	Log              *slog.Logger
+	Pauses           *pause.Monitor // tells how long the process was paused during a slow request; may be nil
+	Stats            stats.Handler  // receives every call and message; nil without tracing
+}
+
+// LocalStore is what the Maintenance service asks about this member's data.
+type LocalStore struct {
+	DatabaseBytes func() (total, inUse int64)      // the size on disk, and how much of it holds data
+	Defragment    func(context.Context) error      // frees the space of compacted versions
+	DiskFull      func() bool                      // whether this member refuses writes because of its disk
+	KeyFailing    func() bool                      // whether there is an encryption key that cannot be used
+	Backups       func() []*keelsonpb.BackupStatus // one element for each store of the continuous backup
+}
+
+// Recipes are the lock and election services. With the zero value, their methods return Unimplemented.
+type Recipes struct {
+	Lock       *lock.Service      // calls the other services with the caller's permissions
+	Delegation *caller.Delegation // names the caller in those calls
+}
+
+// Raft is what only a member of a raft cluster has. It is zero if the log is in a SQL datastore.
+type Raft struct {
+	Cluster     Cluster
+	CatchingUp  func() *catchup.Status          // how far this member is from having caught up, or nil
+	ReadReplica func() *keelsonpb.ReplicaStatus // the lag of this member if it is a read replica, or nil
 }
 
 // Limits are the values of the server's flags that concern requests.

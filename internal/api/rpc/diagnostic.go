@@ -47,7 +47,7 @@ func isDiagnostic(request any) bool {
 // diagnosticCaller returns the caller's identity if the call has a valid diagnostic token.
 func (a access) diagnosticCaller(ctx context.Context) (by rbac.Identity, ok bool) {
 	view := a.view()
-	if !view.Enabled() || a.tokens == nil {
+	if !view.Enabled() {
 		return by, false
 	}
 	text, _ := tokenFromContext(ctx)

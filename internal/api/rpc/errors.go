@@ -12,6 +12,7 @@ import (
 	"github.com/keelson-db/keelson/internal/replication"
 	"github.com/keelson-db/keelson/internal/replication/stepaside"
 	"github.com/keelson-db/keelson/internal/service/authn"
+	"github.com/keelson-db/keelson/internal/service/budget"
 	"github.com/keelson-db/keelson/internal/service/throttle"
 	"github.com/keelson-db/keelson/internal/state"
 	"github.com/keelson-db/keelson/internal/state/lease"
@@ -106,9 +107,6 @@ func toGRPCError(err error) error {
 	if _, ok := status.FromError(err); ok { // it has a status already, or is nil
 		return err
 	}
-	if refused := budgetError(err); refused != nil {
-		return refused
-	}
 	for _, t := range translations() {
 		if errors.Is(err, t.ours) {
 			return t.theirs
@@ -119,7 +117,9 @@ func toGRPCError(err error) error {
 		return status.Error(codes.FailedPrecondition, err.Error()) // ResourceExhausted is the code of the cluster's NOSPACE
 	case errors.Is(err, quota.ErrNotFound):
 		return status.Error(codes.NotFound, err.Error())
-	case errors.Is(err, throttle.ErrRate):
+	case errors.Is(err, budget.ErrBusy), errors.Is(err, throttle.ErrRate):
+		return status.Error(codes.DeadlineExceeded, err.Error()) // nothing was executed; see retriedByClient
+	case errors.Is(err, budget.ErrTooLarge):
 		return status.Error(codes.ResourceExhausted, err.Error())
 	case errors.Is(err, context.Canceled):
 		return status.FromContextError(context.Canceled).Err()

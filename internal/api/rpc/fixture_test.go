@@ -18,13 +18,17 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/test/bufconn"
 
+	"github.com/keelson-db/keelson/internal/api/admission"
 	"github.com/keelson-db/keelson/internal/api/grpchttp2"
 	"github.com/keelson-db/keelson/internal/base/metrics"
 	"github.com/keelson-db/keelson/internal/base/notify"
+	"github.com/keelson-db/keelson/internal/pb/keelsonpb"
 	"github.com/keelson-db/keelson/internal/raft/replica"
 	"github.com/keelson-db/keelson/internal/replication"
 	"github.com/keelson-db/keelson/internal/service/authn"
+	"github.com/keelson-db/keelson/internal/service/budget"
 	"github.com/keelson-db/keelson/internal/service/lessor"
+	"github.com/keelson-db/keelson/internal/service/meter"
 	"github.com/keelson-db/keelson/internal/service/watch"
 	"github.com/keelson-db/keelson/internal/state"
 	"github.com/keelson-db/keelson/internal/state/command"
@@ -245,6 +249,14 @@ func createMachine(t testing.TB, initial state.InitialState) *state.Machine {
 	return machine
 }
 
+func newGate() *admission.Gate {
+	return admission.New(budget.New(1<<30), func(context.Context) meter.Client { return meter.Client{} })
+}
+
+type endlessSpace struct{}
+
+func (endlessSpace) Admit(int64) error { return nil }
+
 // newFixture starts the services; change may modify their Deps.
 func newFixture(t testing.TB, change func(*Deps)) *fixture {
 	t.Helper()
@@ -266,11 +278,22 @@ func newFixtureWithMachine(t testing.TB, machine *state.Machine, change func(*De
 		t.Fatal(err)
 	}
 	h.deps = Deps{
-		Replica: h.replica, Machine: machine, Hub: hub, Clock: h.clock, Tokens: tokens,
-		Metrics: metrics.New(), Log: slog.New(slog.DiscardHandler),
-		ClusterID: testClusterID, MemberID: testMemberID, Version: "3.7.3", StorageVersion: "3.7.0", ProductVersion: "0.1.0",
-		Cluster: fakeCluster{h.replica, new(fakeConnectivity), new(fakeLeader)}, Leader: new(fakeLeader),
-		DatabaseBytes: func() (int64, int64) { return 4096, 1024 },
+		Replica: h.replica, Machine: machine, Hub: hub, Clock: h.clock, Leader: new(fakeLeader),
+		Space: endlessSpace{}, Budget: budget.New(1 << 30),
+		Identity: Identity{
+			ClusterID: testClusterID, MemberID: testMemberID,
+			Version: "3.7.3", StorageVersion: "3.7.0", ProductVersion: "0.1.0",
+		},
+		Security:  Security{Tokens: tokens},
+		Observers: Observers{Metrics: metrics.New(), Log: slog.New(slog.DiscardHandler)},
+		Raft:      Raft{Cluster: fakeCluster{h.replica, new(fakeConnectivity), new(fakeLeader)}},
+		LocalStore: LocalStore{
+			DatabaseBytes: func() (int64, int64) { return 4096, 1024 },
+			Defragment:    func(context.Context) error { return nil },
+			DiskFull:      func() bool { return false },
+			KeyFailing:    func() bool { return false },
+			Backups:       func() []*keelsonpb.BackupStatus { return nil },
+		},
 		Limits: Limits{
 			MaxTxnOps: 128, MaxRequestBytes: 1536 << 10, MaxConcurrentStreams: 1 << 20,
 			ElectionTimeout: time.Second, QuotaBackendBytes: 2 << 30, StrictReconfigCheck: true, MaxLearners: 1,

@@ -11,7 +11,7 @@ import (
 )
 
 func historyMethods(d Deps) serviceMethods {
-	a, quota := d.access(), quotaChecker{d.Quota}
+	a, space := d.access(), spaceChecker{d.Space}
 	txns := newTypedProposer(d, "Txn", func(out *pb.TxnResponse, h *pb.ResponseHeader) { out.Header = h })
 	purges := newTypedProposer[state.PurgeNumber](d, "Purge", nil)
 	s := history.New(history.Options{
@@ -20,7 +20,7 @@ func historyMethods(d Deps) serviceMethods {
 		ProposePurge: func(ctx context.Context, p *command.Purge) (state.PurgeNumber, error) { return purges.propose(ctx, p) },
 		ReadIndex:    func(ctx context.Context) error { return readIndexBeforeWrite(ctx, d.Replica) },
 		Commit: func(ctx context.Context, r *pb.TxnRequest) (*pb.TxnResponse, error) {
-			if err := quota.checkQuota(r); err != nil {
+			if err := space.checkSpace(r); err != nil {
 				return nil, err
 			}
 			return txns.propose(ctx, r)

@@ -57,7 +57,7 @@ func TestUndoRevealsNothing(t *testing.T) {
 // TestUndoOverwritesNoConcurrentChange changes a key after an undo was planned and before its transaction.
 func TestUndoOverwritesNoConcurrentChange(t *testing.T) {
 	var undoQuota quotaFunc
-	f := newFixture(t, func(d *Deps) { d.Quota = &undoQuota })
+	f := newFixture(t, func(d *Deps) { d.Space = &undoQuota })
 	put := func(value string) int64 {
 		out, err := f.kv.Put(t.Context(), &pb.PutRequest{Key: keyK, Value: []byte(value)})
 		if err != nil {

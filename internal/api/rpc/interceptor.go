@@ -37,7 +37,7 @@ type interceptor struct {
 	learner       func() bool // reports whether this member is a learner
 }
 
-// validateUnary checks the call's metadata, whether this member should answer the request, and its rates.
+// validateUnary checks the call's metadata, and whether this member should answer the request.
 func (i *interceptor) validateUnary(ctx context.Context, in any) error {
 	if i.learner() && !supportedForLearner(in) {
 		return rpctypes.ErrGRPCNotSupportedForLearner
@@ -50,10 +50,7 @@ func (i *interceptor) validateUnary(ctx context.Context, in any) error {
 	if requiresLeader(ctx) && i.leader() == 0 {
 		return rpctypes.ErrGRPCNoLeader
 	}
-	if err := i.checkMember(ctx, in); err != nil {
-		return err
-	}
-	return i.usage.checkRates(ctx, in)
+	return i.checkMember(ctx, in)
 }
 
 // supportedForLearner reports whether a learner answers a request, as in etcd: only its status and load, and serializable

@@ -10,6 +10,7 @@ import (
 
 	"github.com/keelson-db/keelson/internal/api/admission"
 	"github.com/keelson-db/keelson/internal/api/apicodec"
+	"github.com/keelson-db/keelson/internal/api/grpchttp2"
 	"github.com/keelson-db/keelson/internal/base/metrics"
 	"github.com/keelson-db/keelson/internal/state"
 	"github.com/keelson-db/keelson/internal/state/mvcc"
@@ -20,7 +21,7 @@ import (
 type kvServer struct {
 	headers
 	access
-	quotaChecker
+	spaceChecker
 	usage    *usageRecorder
 	gate     *admission.Gate
 	readings sync.Pool // of *admission.Reading
@@ -28,7 +29,7 @@ type kvServer struct {
 	store    *mvcc.Store
 	counts   *metrics.MVCC
 	maxOps   int
-	maxBytes int // of one command; also the approximate size of one chunk of a streamed range
+	maxBytes int // of one command; also the approximate size of one page of a streamed range
 
 	puts        *typedProposer[*pb.PutResponse]
 	deletes     *typedProposer[*pb.DeleteRangeResponse]
@@ -75,35 +76,29 @@ func (s *kvServer) rangeKeys(ctx context.Context, r *pb.RangeRequest) (p plan[ap
 	p = plan[apicodec.Message]{replica: s.replica, readIndex: s.needsReadIndex(r.Serializable)}
 	p.respond = func(_ state.Result, err error) (apicodec.Message, error) {
 		var res *mvcc.RangeResult
-		var restBytes int64
 		if err == nil {
 			memory := s.newReading(ctx)
 			defer s.readings.Put(memory)
-			if len(r.RangeEnd) > 0 {
-				memory.AllowParts()
-			}
-			if res, err = s.readRange(ctx, r, state.Query(r), memory); errors.Is(err, admission.ErrWouldWait) {
-				return nil, err
-			}
-			memory.KeepUntilSent()
-			traceStep(ctx, stepMemory, memory.Waited())
+			res, err = s.readRange(ctx, r, state.Query(r), memory, len(r.RangeEnd) > 0 && grpchttp2.TakesParts(ctx))
 		}
-		if err == nil && res.Rest != nil {
-			if restBytes, err = res.Rest.Bytes(ctx); err != nil {
-				_ = res.Rest.Close() // it was only read
-			}
+		if errors.Is(err, admission.ErrWouldWait) {
+			return nil, err
 		}
 		took := time.Since(start)
 		s.rangeTook.Observe(took, err)
 		traceRead(ctx, took)
 		if err != nil {
-			return nil, err
+			return nil, delayRefusal(ctx, err)
 		}
 		out := apicodec.RangeResponse{Header: s.headerAt(res.Rev), Result: res, More: res.More, Count: res.Count}
-		if res.Rest != nil {
-			return out.EncodePartial(restBytes), nil
+		if res.Rest == nil {
+			return out.Encode(), nil
 		}
-		return out.Encode(), nil
+		partial, err := out.EncodePartial(ctx)
+		if err != nil {
+			return nil, err // a nil *Partial would not be a nil Message
+		}
+		return partial, nil
 	}
 	return p, nil
 }
@@ -127,36 +122,51 @@ func (s *kvServer) newReading(ctx context.Context) *admission.Reading {
 	if !ok {
 		memory = new(admission.Reading)
 	}
-	*memory = *s.gate.Reading(ctx, 1)
+	*memory = s.gate.Reading(ctx, 1)
 	return memory
 }
 
-// readRange reads a range as soon as there is memory for it.
-func (s *kvServer) readRange(ctx context.Context, r *pb.RangeRequest, q mvcc.RangeQuery, memory *admission.Reading) (res *mvcc.RangeResult, err error) {
+// readRange reads a range as soon as there is memory for it. With inParts, the result may have a Rest.
+func (s *kvServer) readRange(
+	ctx context.Context, r *pb.RangeRequest, q mvcc.RangeQuery, memory *admission.Reading, inParts bool,
+) (res *mvcc.RangeResult, err error) {
 	err = memory.Read(mayWait(ctx), func() (err error) {
-		res, err = s.readFromView(ctx, r, q, memory)
+		res, err = s.readFromView(ctx, r, q, memory, inParts)
 		return err
 	})
+	traceStep(ctx, stepMemory, memory.Waited)
 	if !errors.Is(err, admission.ErrWouldWait) {
 		s.counts.Ranges.Inc()
 	}
 	return res, err
 }
 
-// readFromView reads a range from a new read view. The caller is authorized after the view is pinned.
-func (s *kvServer) readFromView(ctx context.Context, r *pb.RangeRequest, q mvcc.RangeQuery, memory *admission.Reading) (*mvcc.RangeResult, error) {
-	start := time.Now()
+// openView opens a read view for a response.
+func (s *kvServer) openView(memory *admission.Reading, inParts bool) *mvcc.View {
 	view := s.store.View()
+	view.LimitMemory(memory)
+	if inParts {
+		view.AllowRest()
+	}
+	return view
+}
+
+// readFromView reads a range from a new read view. The caller is authorized after the view is pinned.
+func (s *kvServer) readFromView(
+	ctx context.Context, r *pb.RangeRequest, q mvcc.RangeQuery, memory *admission.Reading, inParts bool,
+) (*mvcc.RangeResult, error) {
+	start := time.Now()
+	view := s.openView(memory, inParts)
 	defer view.Close()
 	if err := s.authorizeRead(ctx, r); err != nil {
 		return nil, err
 	}
-	res, err := memory.Range(ctx, view, q)
+	res, err := view.Range(ctx, q)
 	took := time.Since(start)
 	if quickRange(r) {
 		s.pace.record(took, s.store.SlowReads())
 	}
-	if _, again := errors.AsType[*mvcc.OutgrownError](err); !again {
+	if !errors.Is(err, mvcc.ErrOutgrown) {
 		s.viewReadTook.Observe(took, err)
 	}
 	traceStep(ctx, stepRead, took)
@@ -164,7 +174,7 @@ func (s *kvServer) readFromView(ctx context.Context, r *pb.RangeRequest, q mvcc.
 }
 
 func (s *kvServer) put(ctx context.Context, r *pb.PutRequest) (p plan[*pb.PutResponse], err error) {
-	if err := s.checkQuota(r); err != nil {
+	if err := s.checkSpace(r); err != nil {
 		return p, err
 	}
 	if err := checkPut(r); err != nil {
@@ -187,7 +197,7 @@ func (s *kvServer) deleteRange(ctx context.Context, r *pb.DeleteRangeRequest) (p
 }
 
 func (s *kvServer) txn(ctx context.Context, r *pb.TxnRequest) (p plan[*pb.TxnResponse], err error) {
-	if err := s.checkQuota(r); err != nil {
+	if err := s.checkSpace(r); err != nil {
 		return p, err
 	}
 	if err := checkTxn(r, s.maxOps); err != nil {
@@ -204,21 +214,20 @@ func (s *kvServer) txn(ctx context.Context, r *pb.TxnRequest) (p plan[*pb.TxnRes
 	p.respond = func(_ state.Result, err error) (out *pb.TxnResponse, _ error) {
 		if err = nothingProposedError(err); err == nil {
 			memory := s.gate.Reading(ctx, txnCopies)
-			err = notExecutedError(memory.Read(mayWait(ctx), func() (err error) {
-				out, err = s.readTxn(ctx, r, memory)
+			err = memory.Read(mayWait(ctx), func() (err error) {
+				out, err = s.readTxn(ctx, r, &memory)
 				return err
-			}))
+			})
 			if errors.Is(err, admission.ErrWouldWait) {
 				return nil, err
 			}
-			memory.KeepUntilSent()
-			traceStep(ctx, stepMemory, memory.Waited())
+			traceStep(ctx, stepMemory, memory.Waited)
 			s.counts.Txns.Inc()
 		}
 		took := time.Since(start)
 		s.readTxnTook.Observe(took, err)
 		traceRead(ctx, took)
-		return out, err
+		return out, delayRefusal(ctx, err)
 	}
 	return p, nil
 }
@@ -227,19 +236,22 @@ func (s *kvServer) txn(ctx context.Context, r *pb.TxnRequest) (p plan[*pb.TxnRes
 func (s *kvServer) readTxn(ctx context.Context, r *pb.TxnRequest, memory *admission.Reading) (*pb.TxnResponse, error) {
 	start := time.Now()
 	defer func() { traceStep(ctx, stepRead, time.Since(start)) }()
-	view := s.store.View()
+	trace, traced := ctx.(*requestTrace)
+	view := s.openView(memory, traced && grpchttp2.TakesParts(ctx))
 	defer view.Close()
-	memory.Limit(view)
 	if err := s.authorizeRead(ctx, r); err != nil {
 		return nil, err
 	}
-	out, err := state.ReadTxn(ctx, view, r)
+	out, rests, err := state.ReadTxn(ctx, view, r)
 	if err != nil {
 		return nil, err
 	}
 	s.counts.Ranges.Add(uint64(len(out.Responses)))
 	out.Header = s.headerAt(view.Rev())
-	return out, nil
+	if rests != nil {
+		trace.partial, err = apicodec.EncodePartialTxn(ctx, out, rests)
+	}
+	return out, err
 }
 
 func (s *kvServer) compact(ctx context.Context, r *pb.CompactionRequest) (*pb.CompactionResponse, error) {

@@ -28,7 +28,7 @@ const leaseIDTries = 10
 type leaseServer struct {
 	headers
 	access
-	quotaChecker
+	spaceChecker
 	replica       Replica
 	clock         LeaseClock // lists leases
 	lessor        *ConfirmedLessor
@@ -50,7 +50,7 @@ func MinLeaseSeconds(election time.Duration) int64 {
 }
 
 func (s *leaseServer) grant(ctx context.Context, r *pb.LeaseGrantRequest) (*pb.LeaseGrantResponse, error) {
-	if err := s.checkQuota(r); err != nil {
+	if err := s.checkSpace(r); err != nil {
 		return nil, err
 	}
 	if err := s.authorize(ctx, r); err != nil { // before checking the TTL, as in etcd

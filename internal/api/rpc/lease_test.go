@@ -56,10 +56,7 @@ func TestLeaseIDIsRegeneratedWhenTaken(t *testing.T) {
 	if id := twin.grant(t, 0, 60).ID; id != first.ID {
 		t.Fatalf("the same seed generated %d and %d", first.ID, id)
 	}
-	l := leaseMethods(Deps{
-		Replica: twin.replica, Machine: twin.deps.Machine, Clock: twin.clock, Metrics: twin.deps.Metrics,
-		MemberID: testMemberID, Limits: twin.deps.Limits,
-	})
+	l := leaseMethods(twin.deps)
 	grant := l.unary["LeaseGrant"].handler(twin.services.interceptor, "/etcdserverpb.Lease/LeaseGrant")
 	out, err := grant(nil, ctx, func(in any) error { in.(*pb.LeaseGrantRequest).TTL = 60; return nil }, nil)
 	if err != nil || out.(*pb.LeaseGrantResponse).ID == first.ID {

@@ -32,11 +32,11 @@ type maintenanceServer struct {
 	productVersion  string
 	versions        func() etcdsnapshot.Versions
 	databaseBytes   func() (total, inUse int64)
-	backups         func() []*keelsonpb.BackupStatus // nil if there are none
-	keyFailing      func() bool                      // nil if there is no encryption key
-	diskFull        func() bool                      // may be nil
-	catchingUp      func() *catchup.Status           // may be nil
-	readReplica     func() *keelsonpb.ReplicaStatus  // may be nil
+	backups         func() []*keelsonpb.BackupStatus
+	keyFailing      func() bool
+	diskFull        func() bool
+	catchingUp      func() *catchup.Status          // may be nil
+	readReplica     func() *keelsonpb.ReplicaStatus // may be nil
 	quotaBytes      int64
 	transferTimeout time.Duration // of a leadership transfer
 	alarmChanges    *typedProposer[*pb.AlarmResponse]
@@ -109,10 +109,10 @@ func (s *maintenanceServer) ownStatus() *pb.StatusResponse {
 	for _, a := range s.machine.Alarms() {
 		out.Errors = append(out.Errors, a.String())
 	}
-	if s.keyFailing != nil && s.keyFailing() {
+	if s.keyFailing() {
 		out.Errors = append(out.Errors, keelsonpb.KeyProblem)
 	}
-	if s.diskFull != nil && s.diskFull() {
+	if s.diskFull() {
 		out.Errors = append(out.Errors, keelsonpb.DiskFullProblem)
 	}
 	version.Attach(out, s.productVersion)
@@ -122,9 +122,7 @@ func (s *maintenanceServer) ownStatus() *pb.StatusResponse {
 	if s.readReplica != nil {
 		keelsonpb.AttachReplica(out, s.readReplica())
 	}
-	if s.backups != nil {
-		keelsonpb.AttachBackups(out, s.backups())
-	}
+	keelsonpb.AttachBackups(out, s.backups())
 	return out
 }
 

@@ -75,10 +75,9 @@ func (d *stalledStream) SendMsg(any) error {
 func TestSnapshotIsAbortedWhenClientStalls(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		machine := newMachine(t)
-		d := Deps{Machine: machine, Replica: &fakeReplica{machine: machine, index: 1}, StorageVersion: "3.7.0"}
-		down := &downgradeServer{machine: machine, release: d.StorageVersion}
+		down := &downgradeServer{machine: machine, release: "3.7.0"}
 		s := &snapshotServer{machine: machine, versions: down.versions, took: metrics.New().Disk.BackendSnapshot,
-			log: slog.New(slog.DiscardHandler), stallTimeout: snapshotStallTimeout}
+			log: slog.New(slog.DiscardHandler), stallTimeout: snapshotStallTimeout, gate: newGate()}
 		ctx, end := context.WithCancel(t.Context())
 		defer synctest.Wait() // the sender ends with the call
 		defer end()

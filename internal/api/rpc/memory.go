@@ -4,11 +4,15 @@ import (
 	"context"
 	"errors"
 
+	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
 	"github.com/keelson-db/keelson/internal/api/admission"
-	"github.com/keelson-db/keelson/internal/base/budget"
+	"github.com/keelson-db/keelson/internal/api/grpchttp2"
+	"github.com/keelson-db/keelson/internal/base/ctxtime"
+	"github.com/keelson-db/keelson/internal/service/budget"
+	"github.com/keelson-db/keelson/internal/service/throttle"
 )
 
 const (
@@ -16,33 +20,37 @@ const (
 	txnCopies = 3
 	// historyPageBytes is the memory of one page of history, as read and encoded.
 	historyPageBytes = 8 << 20
+	// streamBytes is what an open stream counts for: its goroutines, and one small message in each direction.
+	streamBytes = 32 << 10
 )
 
-// Gate returns what counts the calls against the memory budget; nil if there is none.
+// Gate returns what counts the calls against the memory budget.
 func (s *Services) Gate() *admission.Gate { return s.gate }
 
 // Admit is grpchttp2.Options.Admit.
-func (s *Services) Admit(call context.Context, bytes int) error {
-	return toGRPCError(notExecutedError(s.gate.Request(call, bytes)))
+func (s *Services) Admit(call context.Context, bytes int) (*budget.Share, error) {
+	share, err := s.gate.Request(call, bytes)
+	return share, toGRPCError(err)
 }
 
-// budgetError returns the status for an error of the memory budget, or nil for another error.
-func budgetError(err error) error {
-	switch {
-	case errors.Is(err, budget.ErrBusy):
-		return status.Error(codes.Unavailable, err.Error()) // clients repeat a range or a watch after this code
-	case errors.Is(err, budget.ErrTooLarge):
-		return status.Error(codes.ResourceExhausted, err.Error())
-	}
-	return nil
-}
-
-// notExecutedError gives the refusal of a write or transaction a code after which clients repeat it; see retriedByClient.
-func notExecutedError(err error) error {
-	if errors.Is(err, budget.ErrBusy) {
-		return status.Error(codes.DeadlineExceeded, err.Error())
+// delayRefusal makes a refusal take grpchttp2.RefusalDelay, so that clients cannot repeat it at full speed.
+func delayRefusal(ctx context.Context, err error) error {
+	if errors.Is(err, budget.ErrBusy) || errors.Is(err, budget.ErrTooLarge) || errors.Is(err, throttle.ErrRate) {
+		ctxtime.Sleep(ctx, grpchttp2.RefusalDelay)
 	}
 	return err
+}
+
+// tallied counts a stream for as long as it is open. Clients open a watch or a keepalive again after Unavailable.
+func tallied(gate *admission.Gate, serve func(grpc.ServerStream) error) func(grpc.ServerStream) error {
+	return func(stream grpc.ServerStream) error {
+		tally := gate.Tally(stream.Context())
+		if err := tally.Add(streamBytes); err != nil {
+			return status.Error(codes.Unavailable, err.Error())
+		}
+		defer tally.Remove(streamBytes)
+		return serve(stream)
+	}
 }
 
 // mayWait reports whether the method of a call runs on a goroutine of its own.
@@ -54,11 +62,9 @@ func mayWait(ctx context.Context) bool {
 // pagedMethod is a method whose response is a page of history.
 func pagedMethod[In, Out any](gate *admission.Gate, f func(context.Context, *In) (*Out, error)) unaryMethod {
 	return selfAuthorizedMethod(func(ctx context.Context, in *In) (*Out, error) {
-		memory := gate.Reading(ctx, 1)
-		if err := memory.Reserve(historyPageBytes); err != nil {
-			return nil, err
+		if err := gate.Share(ctx).Acquire(ctx, budget.Reads, historyPageBytes); err != nil {
+			return nil, delayRefusal(ctx, err)
 		}
-		defer memory.KeepUntilSent()
 		return f(ctx, in)
 	})
 }

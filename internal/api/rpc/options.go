@@ -4,6 +4,7 @@ import (
 	"math"
 	"time"
 
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/keepalive"
 
@@ -40,6 +41,7 @@ func TransportOptions(d Deps) grpchttp2.Options {
 		MaxRecvBytes:         d.MaxRequestBytes + grpcOverheadBytes,
 		MaxSendBytes:         maxSendBytes,
 		MaxConcurrentStreams: d.MaxConcurrentStreams,
+		Repeatable:           pb.KV_Range_FullMethodName,
 		HandshakeTimeout:     handshakeTimeout,
 	}
 	if d.KeepAliveInterval > 0 && d.KeepAliveTimeout > 0 {

@@ -35,8 +35,8 @@ func (p plan[Out]) wait(ctx context.Context) (Out, error) {
 	return p.respond(state.Result{}, nil)
 }
 
-// plannedCall carries out a plan without waiting. Its steps are prepare, Done and reply; a plan that needs nothing from the
-// replica skips Done.
+// plannedCall carries out a plan without waiting. Its steps are prepare, proceed, Done and reply; a plan
+// that needs nothing from the replica skips Done.
 type plannedCall[In, Out any] struct {
 	request
 	message In
@@ -62,10 +62,25 @@ func starter[In, Out any](u *unary, method planner[In, Out], quick func(request 
 	}
 }
 
-// prepare calls the method and passes its plan to the replica.
+// prepare begins the request. One that a rate delays leaves the goroutine that reads the connection.
 func (c *plannedCall[In, Out]) prepare() {
 	c.sharesGoroutine = !c.slow
-	err := c.begin(c.call, c.unary, &c.message)
+	c.err = c.begin(c.call, c.unary, &c.message)
+	if c.turn != nil && !c.slow {
+		c.slow = true
+		c.call.Handoff(proceedTask[In, Out]{c})
+		return
+	}
+	c.proceed()
+}
+
+// proceed calls the method and passes its plan to the replica.
+func (c *plannedCall[In, Out]) proceed() {
+	c.sharesGoroutine = !c.slow
+	err := c.err
+	if err == nil {
+		err = c.awaitTurn()
+	}
 	if err == nil {
 		c.plan, err = c.method(&c.requestTrace, &c.message)
 	}
@@ -109,17 +124,25 @@ func (c *plannedCall[In, Out]) reply() {
 		c.call.Handoff(replyTask[In, Out]{c})
 		return
 	}
-	c.call.Reply(c.end(out, err))
+	response, err := c.end(out, err)
+	if c.partial != nil {
+		response = c.partial
+	}
+	c.call.Reply(response, err)
 }
 
 // The steps of a call as grpchttp2.Tasks. Unlike method values, they need no allocation.
 type (
 	prepareTask[In, Out any] struct{ call *plannedCall[In, Out] }
+	proceedTask[In, Out any] struct{ call *plannedCall[In, Out] }
 	replyTask[In, Out any]   struct{ call *plannedCall[In, Out] }
 )
 
 // Run implements grpchttp2.Task.
 func (t prepareTask[In, Out]) Run() { t.call.prepare() }
+
+// Run implements grpchttp2.Task.
+func (t proceedTask[In, Out]) Run() { t.call.proceed() }
 
 // Run implements grpchttp2.Task.
 func (t replyTask[In, Out]) Run() { t.call.reply() }

@@ -92,8 +92,8 @@ func (s *quotasServer) run(ctx context.Context) error {
 	}
 }
 
-// checkRates refuses a request that is beyond the rate of its user or of one of its prefixes.
-func (u *usageRecorder) checkRates(ctx context.Context, request any) error {
+// takeTurn counts a request for the rates of its user and its prefixes. It returns nil if the request may go on now.
+func (u *usageRecorder) takeTurn(ctx context.Context, request any) *throttle.Turn {
 	if !u.Throttle.Active() {
 		return nil
 	}
@@ -107,7 +107,8 @@ func (u *usageRecorder) checkRates(ctx context.Context, request any) error {
 	if len(rates) == 0 || u.authorize(ctx, request) != nil {
 		return nil // a caller without permission is refused later, and must not use up the rate of others
 	}
-	return u.Throttle.Admit(by, rates)
+	deadline, _ := ctx.Deadline()
+	return u.Throttle.Take(by, rates, deadline)
 }
 
 // recordFailure remembers the client of a call for which a prefix had no room.

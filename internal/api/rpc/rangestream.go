@@ -12,8 +12,8 @@ import (
 	"github.com/keelson-db/keelson/internal/state/mvcc"
 )
 
-// firstChunkKeys limits the first chunk of a streamed range, in keys: the client gets data early, and the
-// server learns the size of the records.
+// firstChunkKeys limits the first page of a streamed range, as in etcd: the client gets data early, and the server
+// learns the size of the records.
 const firstChunkKeys = 10
 
 // rangeStream answers a range in several messages. For every combination of options, they contain together
@@ -27,98 +27,99 @@ func (s *kvServer) rangeStream(stream grpc.ServerStream) error {
 		return err
 	}
 	ctx := stream.Context()
-	if err := s.usage.checkRates(ctx, r); err != nil {
+	if err := s.awaitStreamTurn(ctx, r); err != nil {
 		return err
 	}
 	if err := s.waitReadIndex(ctx, r.Serializable); err != nil {
 		return err
 	}
-	q := state.Query(r)
 	memory := s.gate.Reading(ctx, 1)
-	defer memory.Release()
-	if q.Pageable() {
-		return s.sendChunks(ctx, stream, r, q, memory)
+	memory.Stream = true
+	filtered := r.MinModRevision|r.MaxModRevision|r.MinCreateRevision|r.MaxCreateRevision != 0
+	if r.SortTarget == pb.RangeRequest_KEY && r.SortOrder != pb.RangeRequest_DESCEND && !filtered {
+		return s.sendPages(stream, r, &memory)
 	}
-	return s.sendSorted(ctx, stream, r, q, memory)
-}
-
-// sendSorted answers a query that sorts or filters. Its first record may be the last key of the range, so it
-// reads the whole range before it sends the first message. A message holds about maxBytes of records.
-func (s *kvServer) sendSorted(ctx context.Context, stream grpc.ServerStream, r *pb.RangeRequest, q mvcc.RangeQuery, memory *admission.Reading) error {
-	res, err := s.readRange(ctx, r, q, memory)
+	head, err := s.readRange(ctx, r, state.Query(r), &memory, true)
 	if err != nil {
 		return err
 	}
-	memory.Sending()
-	for frames := res.Frames; ; {
-		n, size := 0, 0
-		for n < len(frames) && size < s.maxBytes {
-			size += len(frames[n])
-			n++
-		}
-		// The messages share the memory of the result, so the garbage collector frees it.
-		m := apicodec.RangeResponse{Result: &mvcc.RangeResult{Frames: frames[:n:n], Bytes: int64(size)}, Streamed: true}
-		frames = frames[n:]
-		last := len(frames) == 0
-		if last {
-			m.Header, m.More, m.Count = s.headerAt(res.Rev), res.More, res.Count
-		}
-		if err := s.sendChunk(ctx, stream, r, m); err != nil || last {
+	defer mvcc.CloseRests(head.Rest)
+	return s.sendParts(stream, r, head)
+}
+
+// awaitStreamTurn waits for as long as a rate holds a list back. It asks again after a refusal, as clients do for a
+// unary call but not for this one.
+func (s *kvServer) awaitStreamTurn(ctx context.Context, r *pb.RangeRequest) error {
+	for {
+		err := delayRefusal(ctx, s.usage.takeTurn(ctx, r).Wait(ctx))
+		if err == nil || ctx.Err() != nil {
 			return err
 		}
 	}
 }
 
-// sendChunk sends one message. For package meter it is a call.
-func (s *kvServer) sendChunk(ctx context.Context, stream grpc.ServerStream, r *pb.RangeRequest, m apicodec.RangeResponse) error {
-	out := m.Encode()
-	s.usage.record(ctx, r, out)
-	return stream.SendMsg(out)
+// sendParts sends one message for each part of a sorted or filtered result. The caller is authorized
+// again for each part, so revoking the permission ends the stream.
+func (s *kvServer) sendParts(stream grpc.ServerStream, r *pb.RangeRequest, head *mvcc.RangeResult) error {
+	ctx := stream.Context()
+	for part := head; ; {
+		m := apicodec.RangeResponse{Result: part, Streamed: true}
+		last := head.Rest.Len() == 0
+		if last {
+			m.Header, m.More, m.Count = s.headerAt(head.Rev), head.More, head.Count
+		}
+		err := s.sendMessage(stream, r, m)
+		if err != nil || last {
+			return err
+		}
+		if err := s.authorizeRead(ctx, r); err != nil {
+			return err
+		}
+		if part, err = head.Rest.Next(ctx); err != nil {
+			return err
+		}
+	}
 }
 
-// sendChunks reads and sends one chunk after the other until the range or the limit ends. All chunks show the
-// revision of the first one. Each is read from a new read view, because a client that reads slowly must not
-// delay compaction: if the revision is compacted, the stream ends with ErrCompacted, as in etcd. While chunks
-// are small, the number of keys in one grows; its bytes are always limited. Each chunk authorizes the caller
-// for the whole range again, so revoking the permission ends the stream.
-func (s *kvServer) sendChunks(ctx context.Context, stream grpc.ServerStream, r *pb.RangeRequest, q mvcc.RangeQuery, memory *admission.Reading) error {
-	memory.InChunks()
-	limit := r.Limit
+// sendPages answers a range in key order with the messages that etcd sends. All pages show the revision of the first
+// one, and each is read and authorized anew, so a compaction or a revoked permission ends the stream.
+func (s *kvServer) sendPages(stream grpc.ServerStream, r *pb.RangeRequest, memory *admission.Reading) error {
+	q := state.Query(r)
 	q.MaxBytes = int64(s.maxBytes)
 	var first *mvcc.RangeResult // its revision and count are those of the whole stream
-	keys, left := int64(firstChunkKeys), limit
-	for {
+	for keys, left := int64(firstChunkKeys), r.Limit; ; {
 		q.Limit = keys
-		if limit > 0 {
+		if r.Limit > 0 {
 			q.Limit = min(keys, left)
 		}
-		res, err := s.readRange(ctx, r, q, memory)
+		page, err := s.readRange(stream.Context(), r, q, memory, false)
 		if err != nil {
 			return err
 		}
-		memory.Sending()
 		if first == nil {
-			first = &mvcc.RangeResult{Rev: res.Rev, Count: res.Count}
-			if q.Rev <= 0 {
-				q.Rev = res.Rev
-			}
+			first = &mvcc.RangeResult{Rev: page.Rev, Count: page.Count}
 		}
-		left -= int64(res.N)
-		// More is set for a bounded chunk as well as for a range that exceeds its limit. The chunk is the
-		// last one if nothing follows, or if the limit of the request is reached.
-		last := !res.More || limit > 0 && left <= 0
-		m := apicodec.RangeResponse{Result: res, Streamed: true}
-		if last {
-			m.Header, m.More, m.Count = s.headerAt(first.Rev), res.More, first.Count
+		if q.Rev <= 0 {
+			q.Rev = page.Rev
 		}
-		if res.Bytes < int64(s.maxBytes)/2 {
+		if page.Bytes < q.MaxBytes/2 {
 			keys *= 2
 		}
-		next, size := append(append([]byte(nil), res.LastKey...), 0), res.Bytes
-		if err := s.sendChunk(ctx, stream, r, m); err != nil || last {
+		q.Key, left = []byte(string(page.LastKey)+"\x00"), left-int64(page.N)
+		m := apicodec.RangeResponse{Result: page, Streamed: true}
+		last := !page.More || r.Limit > 0 && left <= 0
+		if last {
+			m.Header, m.More, m.Count = s.headerAt(first.Rev), page.More, first.Count
+		}
+		if err := s.sendMessage(stream, r, m); err != nil || last {
 			return err
 		}
-		memory.NextChunk(size)
-		q.Key = next
 	}
+}
+
+// sendMessage sends one message of a streamed range. For package meter it is a call.
+func (s *kvServer) sendMessage(stream grpc.ServerStream, r *pb.RangeRequest, m apicodec.RangeResponse) error {
+	out := m.Encode()
+	s.usage.record(stream.Context(), r, out)
+	return stream.SendMsg(out)
 }

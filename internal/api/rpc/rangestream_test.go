@@ -37,18 +37,17 @@ func combinations(old int64, f func(*pb.RangeRequest)) {
 	}
 }
 
-// TestRangeStreamEqualsRangeForAllOptions writes 60 keys, so that a stream needs several messages. Their orders
+// TestRangeStreamEqualsRangeForAllOptions writes 60 keys. Their orders
 // of creation, modification, version and value all differ.
 func TestRangeStreamEqualsRangeForAllOptions(t *testing.T) {
-	h, ctx := newFixture(t, func(d *Deps) { d.MaxRequestBytes = 64 << 10 }), context.Background()
+	h, ctx := newFixture(t, nil), context.Background()
 	rng := rand.New(rand.NewPCG(1, 2))
 	for _, k := range rng.Perm(60) {
-		h.put(t, fmt.Sprintf("k%02d", k), strings.Repeat("v", rng.IntN(9000)))
+		h.put(t, fmt.Sprintf("k%02d", k), strings.Repeat("v", rng.IntN(90)))
 	}
 	for range 60 {
-		h.put(t, fmt.Sprintf("k%02d", rng.IntN(60)), strings.Repeat("w", rng.IntN(9000)))
+		h.put(t, fmt.Sprintf("k%02d", rng.IntN(60)), strings.Repeat("w", rng.IntN(90)))
 	}
-	longest := 0
 	combinations(90, func(r *pb.RangeRequest) {
 		want, err := h.kv.Range(ctx, r)
 		if err != nil {
@@ -59,15 +58,25 @@ func TestRangeStreamEqualsRangeForAllOptions(t *testing.T) {
 			t.Errorf("%v: the stream ends with %v", r, err)
 			return
 		}
-		if r.SortOrder == pb.RangeRequest_DESCEND {
-			longest = max(longest, len(chunks))
-		}
 		if got := mergeChunks(chunks); !proto.Equal(got, want) {
 			t.Errorf("%v: the stream has %d keys, more %v, count %d; the range %d, %v, %d", r,
 				len(got.Kvs), got.More, got.Count, len(want.Kvs), want.More, want.Count)
 		}
 	})
-	if longest < 2 {
-		t.Error("no sorted answer took more than one message")
+}
+
+func TestSortedRangeStreamComesInParts(t *testing.T) {
+	h := newFixture(t, nil)
+	for k := range 30 {
+		h.put(t, fmt.Sprintf("k%02d", k), strings.Repeat("v", 60_000))
+	}
+	r := &pb.RangeRequest{Key: []byte("k"), RangeEnd: []byte("l"), SortOrder: pb.RangeRequest_DESCEND}
+	want, err := h.kv.Range(t.Context(), r)
+	if err != nil {
+		t.Fatal(err)
+	}
+	chunks, err := h.rangeStream(r)
+	if err != nil || len(chunks) < 2 || !proto.Equal(mergeChunks(chunks), want) {
+		t.Errorf("%d messages do not add up to the range: %v", len(chunks), err)
 	}
 }

@@ -168,6 +168,9 @@ func (s *Services) add(d Deps, theirs *grpc.ServiceDesc, b serviceMethods) {
 		if !ok {
 			method = publicStream(func(grpc.ServerStream) error { return unimplementedError(m.StreamName) })
 		}
+		if m.StreamName != "RangeStream" { // a list waits, because its clients would not repeat it after a refusal
+			method.serve = tallied(d.gate, method.serve)
+		}
 		m.Handler = method.handler(s.interceptor, "/"+theirs.ServiceName+"/"+m.StreamName)
 		ours.Streams = append(ours.Streams, m)
 	}
@@ -204,7 +207,7 @@ func (d Deps) headers() headers {
 func kvMethods(d Deps) serviceMethods {
 	kv := &kvServer{
 		usage: d.usage, gate: d.gate,
-		headers: d.headers(), access: d.access(), quotaChecker: quotaChecker{d.Quota},
+		headers: d.headers(), access: d.access(), spaceChecker: spaceChecker{d.Space},
 		replica: d.Replica, store: d.Machine.KV(), counts: d.Metrics.MVCC,
 		maxOps: d.MaxTxnOps, maxBytes: d.MaxRequestBytes,
 		puts:         newTypedProposer(d, "Put", func(out *pb.PutResponse, h *pb.ResponseHeader) { out.Header = h }),
@@ -249,7 +252,7 @@ func watchMethods(d Deps) serviceMethods {
 
 func leaseMethods(d Deps) serviceMethods {
 	l := &leaseServer{
-		headers: d.headers(), access: d.access(), quotaChecker: quotaChecker{d.Quota},
+		headers: d.headers(), access: d.access(), spaceChecker: spaceChecker{d.Space},
 		replica: d.Replica, clock: d.Clock, lessor: NewConfirmedLessor(d), leader: d.Leader, table: d.Machine.Leases(), metrics: d.Metrics,
 		minSeconds: MinLeaseSeconds(d.ElectionTimeout), leaderTimeout: d.requestTimeout(),
 		grants:  newTypedProposer(d, "LeaseGrant", func(out *pb.LeaseGrantResponse, h *pb.ResponseHeader) { out.Header = h }),

@@ -21,12 +21,15 @@ import (
 	"github.com/keelson-db/keelson/internal/api/admission"
 	"github.com/keelson-db/keelson/internal/api/apicodec"
 	"github.com/keelson-db/keelson/internal/migrate/etcdsnapshot"
+	"github.com/keelson-db/keelson/internal/service/budget"
 	"github.com/keelson-db/keelson/internal/state"
 )
 
 const (
 	// snapshotChunk is how many bytes of a backup snapshot one message carries.
 	snapshotChunk = 32 << 10
+	// snapshotBytes is the memory for sorting and fetching the records of one snapshot.
+	snapshotBytes = 16 << 20
 	// snapshotStallTimeout is how long a client may accept no data. Until then, the snapshot keeps the disk
 	// space of all data that is replaced or removed meanwhile; it blocks nothing else.
 	snapshotStallTimeout = time.Minute
@@ -49,7 +52,7 @@ type snapshotServer struct {
 // the sending, because a send to a client that does not read blocks until the call has ended.
 func (s *snapshotServer) send(_ *pb.SnapshotRequest, stream grpc.ServerStream) error {
 	start := time.Now()
-	if err := s.gate.Snapshot(stream.Context()); err != nil {
+	if err := s.gate.Share(stream.Context()).Await(stream.Context(), budget.Snapshots, snapshotBytes); err != nil {
 		return err
 	}
 	versions := s.versions()

@@ -18,10 +18,13 @@ type usageRecorder struct {
 }
 
 func newUsageRecorder(d Deps) *usageRecorder {
-	rates := throttle.New(d.Machine.Quotas)
+	rates := throttle.New(d.Machine.Quotas, &d.Budget.HeldBack)
 	d.Metrics.Registry.Unregister(rates.Collector()) // that of earlier services with the same metrics
 	d.Metrics.Registry.MustRegister(rates.Collector())
-	return &usageRecorder{d.access(), top.Sources{Meter: meter.New(), Throttle: rates, Budget: d.Budget, Hub: d.Hub, Members: d.Machine.Members(), Store: d.Machine.KV()}}
+	return &usageRecorder{d.access(), top.Sources{
+		Meter: meter.New(), Throttle: rates, HeldBack: &d.Budget.HeldBack,
+		Hub: d.Hub, Members: d.Machine.Members(), Store: d.Machine.KV(),
+	}}
 }
 
 // record records a unary call that has succeeded, if it belongs to the sample.

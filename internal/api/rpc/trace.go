@@ -5,6 +5,7 @@ import (
 	"log/slog"
 	"time"
 
+	"github.com/keelson-db/keelson/internal/api/apicodec"
 	"github.com/keelson-db/keelson/internal/state"
 )
 
@@ -36,6 +37,8 @@ type requestTrace struct {
 	durations [steps]time.Duration
 	// sharesGoroutine is set while the method runs on a goroutine that serves other calls too.
 	sharesGoroutine bool
+	// partial is sent in place of the method's response, which has only the first records. It is nil for most.
+	partial *apicodec.Partial
 }
 
 // traceStep records the duration of a step.

@@ -12,6 +12,7 @@ import (
 	"github.com/keelson-db/keelson/internal/api/audit"
 	"github.com/keelson-db/keelson/internal/base/metrics"
 	"github.com/keelson-db/keelson/internal/replication"
+	"github.com/keelson-db/keelson/internal/service/throttle"
 )
 
 // unary is what the requests of one unary method share.
@@ -28,7 +29,11 @@ func (i *interceptor) unary(full string) *unary {
 // unaryHandler returns a gRPC handler that calls a method between begin and end.
 func unaryHandler[In, Out any](u *unary, method func(context.Context, *In) (Out, error)) grpc.MethodHandler {
 	serve := func(ctx context.Context, r *request, in *In) (any, error) {
-		if err := r.begin(ctx, u, in); err != nil {
+		err := r.begin(ctx, u, in)
+		if err == nil {
+			err = r.awaitTurn()
+		}
+		if err != nil {
 			return r.end(nil, err)
 		}
 		return r.end(method(&r.requestTrace, in))
@@ -57,16 +62,31 @@ type request struct {
 	in      any // the message, as a pointer
 	started time.Time
 	audited *audit.Call
+	turn    *throttle.Turn // nil unless a rate holds the request back
 }
 
-// begin counts the request and checks its metadata.
+// begin counts the request and checks its metadata and its rates. It does not block.
 func (r *request) begin(ctx context.Context, u *unary, in any) error {
 	r.Context, r.unary, r.in = ctx, u, in
 	r.audited = u.audit.Begin(ctx, u.full, in)
 	r.started = time.Now()
 	u.counts.Started()
 	u.counts.MsgReceived()
-	return u.validateUnary(&r.requestTrace, in)
+	if err := u.validateUnary(&r.requestTrace, in); err != nil {
+		return err
+	}
+	r.turn = u.usage.takeTurn(ctx, in)
+	return nil
+}
+
+// awaitTurn waits for as long as a rate holds the request back. That time does not make it a slow request.
+func (r *request) awaitTurn() error {
+	if r.turn == nil {
+		return nil
+	}
+	err := delayRefusal(r.Context, r.turn.Wait(r.Context))
+	r.started = time.Now()
+	return err
 }
 
 // end records the outcome in the metrics and the logs. It returns what the client gets.

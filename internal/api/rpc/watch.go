@@ -48,8 +48,7 @@ func (w *watchServer) Watch(stream pb.Watch_WatchServer) error {
 	ctx, cancel := context.WithCancelCause(stream.Context())
 	defer cancel(nil)
 	s.Memory = w.gate.CatchUp(ctx)
-	defer s.Memory.Release()
-	s.Tally = w.gate.Watchers(ctx)
+	s.Tally = w.gate.Tally(ctx)
 	authorizer := &watchAuthorizer{access: w.access, ctx: stream.Context(), stream: s}
 	go func() {
 		if err := receiveWatches(ctx, stream, s, authorizer); err != nil {

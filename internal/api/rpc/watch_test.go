@@ -76,6 +76,7 @@ func newWatchFixture(t testing.TB, fragmentBytes int) *watchFixture {
 	}
 	desc.Streams = []grpc.StreamDesc{method}
 	srv.RegisterService(&desc, &watchServer{
+		gate:    newGate(),
 		client:  func(context.Context) meter.Client { return meter.Client{} },
 		headers: headers{cluster: 11, member: 22, term: func() uint64 { return 33 }, store: w.store},
 		access:  access{machine: newMachine(t)}, hub: w.hub,

@@ -5,7 +5,7 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
-	"github.com/keelson-db/keelson/internal/base/budget"
+	"github.com/keelson-db/keelson/internal/service/budget"
 	"github.com/keelson-db/keelson/internal/state"
 	"github.com/keelson-db/keelson/internal/state/command"
 	"github.com/keelson-db/keelson/internal/state/mvcc"
@@ -24,7 +24,7 @@ type responseSizer struct {
 	sent             int64 // bytes of the values in the request
 }
 
-// large returns the bytes of the records, or 0 if the share of the request or the call covers them.
+// large returns the bytes of the records and the request, or 0 if the share of the request or the call covers them.
 func (z *responseSizer) large(op command.Op) (bytes int64) {
 	switch r := op.(type) {
 	case *pb.PutRequest:
@@ -40,7 +40,7 @@ func (z *responseSizer) large(op command.Op) (bytes int64) {
 	if bytes <= z.sent+budget.SmallBytes {
 		return 0
 	}
-	return bytes
+	return bytes + z.sent
 }
 
 func (z *responseSizer) put(r *pb.PutRequest) int64 {
@@ -98,13 +98,12 @@ func (s *kvServer) smallResponse(op command.Op) bool {
 func (s *kvServer) reserveResponse(ctx context.Context, op command.Op, copies int64) error {
 	// A request that may not wait is a quick one, whose response is small. One without permission is refused when it is applied,
 	// and must not learn a size.
-	if s.gate == nil || !mayWait(ctx) || s.smallResponse(op) || s.authorize(ctx, op) != nil {
+	if !mayWait(ctx) || s.smallResponse(op) || s.authorize(ctx, op) != nil {
 		return nil
 	}
 	z := responseSizer{store: s.store, walks: true}
 	memory := s.gate.Reading(ctx, copies)
 	err := memory.Need(z.large(op))
-	memory.KeepUntilSent()
-	traceStep(ctx, stepMemory, memory.Waited())
-	return notExecutedError(err)
+	traceStep(ctx, stepMemory, memory.Waited)
+	return delayRefusal(ctx, err)
 }

@@ -39,3 +39,11 @@ func TestLeasesDecideWhatDiffers(t *testing.T) {
 		}
 	}
 }
+
+func TestDeletionsComeFirst(t *testing.T) {
+	put := &keelsonpb.UndoneKey{Restored: &keelsonpb.Version{Kv: &mvccpb.KeyValue{Key: []byte("a")}}}
+	deletion := &keelsonpb.UndoneKey{Key: []byte("b")}
+	if got := deletionsFirst([]*keelsonpb.UndoneKey{put, deletion}); got[0] != deletion || got[1] != put {
+		t.Errorf("the order is %v", got)
+	}
+}

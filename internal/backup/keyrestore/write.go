@@ -35,7 +35,7 @@ type Progress interface {
 func (p *Plan) Write(ctx context.Context, progress Progress) error {
 	keys, bytes := maxKeys, maxBytes
 	progress.Start(int64(len(p.Keys)))
-	for todo := slices.Clone(p.Keys); len(todo) > 0; {
+	for todo := deletionsFirst(p.Keys); len(todo) > 0; {
 		txn, n := nextTxn(todo, keys, bytes)
 		out, err := p.commit(ctx, txn)
 		switch {
@@ -61,6 +61,19 @@ func (p *Plan) Write(ctx context.Context, progress Progress) error {
 		}
 	}
 	return nil
+}
+
+// deletionsFirst returns the keys in an order that makes room in a full prefix before it is needed.
+func deletionsFirst(keys []*keelsonpb.UndoneKey) []*keelsonpb.UndoneKey {
+	var deletions, puts []*keelsonpb.UndoneKey
+	for _, one := range keys {
+		if history.Exists(one.Restored) {
+			puts = append(puts, one)
+		} else {
+			deletions = append(deletions, one)
+		}
+	}
+	return append(deletions, puts...)
 }
 
 // nextTxn returns a transaction that restores the first n keys. If one of them has changed, it returns the revisions of all.

@@ -236,6 +236,7 @@ func (x *Connection) Explain(err error) error {
 	if late {
 		return &exitCodeError{fmt.Errorf("no response from %s within %v: the server accepts connections but does not answer. The cluster may have "+
 			"lost its quorum: \"keelson status --cluster\" shows which members respond, and a majority of the voters is needed. "+
+			"\"keelson top\" shows whether a rate or the memory limit holds this client back. "+
 			"The server's log has more details. --command-timeout sets a longer limit", strings.Join(x.Endpoints, ", "), x.Timeout), ExitConnection}
 	}
 	if errors.Is(err, rpctypes.ErrUnhealthy) {

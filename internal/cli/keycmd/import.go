@@ -138,10 +138,12 @@ func current(ctx context.Context, x *cmdline.Connection, f *keyfile.File) (*snap
 	return all, nil
 }
 
-// plan returns the changes, each with one write, and their description.
+// plan returns the changes, each with one write, and their description. The deletions come first, so that an import
+// in parts makes room in a full prefix before it needs it.
 func (im *importer) plan(s *snapshot) (changes []*change, diff string) {
 	keys := slices.Compact(slices.Sorted(slices.Values(slices.AppendSeq(im.file.Sorted(), maps.Keys(s.keys)))))
 	var b strings.Builder
+	var deletions []*change
 	kept := 0
 	for _, key := range keys {
 		was := s.keys[key]
@@ -160,10 +162,14 @@ func (im *importer) plan(s *snapshot) (changes []*change, diff string) {
 			action, op, lines = "change", put(key, value, was), valuediff.Lines(append([]byte{}, was.Value...), append([]byte{}, value...))
 		}
 		fmt.Fprintln(&b, strings.Join(append([]string{action + " " + cmdline.Printable([]byte(key))}, lines...), "\n    "))
-		changes = append(changes, new(change).write(op, was))
+		if wanted {
+			changes = append(changes, new(change).write(op, was))
+		} else {
+			deletions = append(deletions, new(change).write(op, was))
+		}
 	}
 	if kept > 0 {
 		fmt.Fprintf(&b, "Keys that are not in the file, and stay without --prune: %d.\n", kept)
 	}
-	return changes, b.String()
+	return append(deletions, changes...), b.String()
 }

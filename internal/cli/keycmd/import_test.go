@@ -8,6 +8,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/keelson-db/keelson/internal/cli/cmdline"
+	"github.com/keelson-db/keelson/internal/pb/keelsonpb"
 	"github.com/keelson-db/keelson/internal/testing/nodetest"
 )
 
@@ -106,4 +107,16 @@ func TestImportOnlyReadsTheFile(t *testing.T) {
 	s.put("app/a=theirs", "app/b=theirs")
 	s.run("keys import f --yes", cmdline.ExitError, `"app/a" written`, `"app/b" written`, "revision 5")
 	s.holds("app/a=theirs app/b=theirs")
+}
+
+func TestImportInPartsRepairsFullPrefix(t *testing.T) {
+	s := newStore(t)
+	s.fill("app/good", 70, "x")
+	s.export("yaml")
+	nodetest.Commit(t, s.client, clientv3.OpDelete("app/", clientv3.WithPrefix()))
+	s.fill("app/junk", 80, "x")
+	full := &keelsonpb.SetQuotaRequest{Prefix: []byte("app/"), MaxKeys: new(int64(80))}
+	_, err := keelsonpb.NewQuotasClient(s.client.ActiveConnection()).Set(t.Context(), full)
+	s.must(err)
+	s.run("keys import f --yes --force --prune --in-parts", 0, "150")
 }

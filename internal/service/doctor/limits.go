@@ -65,12 +65,12 @@ func checkRate(f *Facts, q *keelsonpb.Quota, resource quota.Resource, limit int6
 	one := Finding{
 		ID: "rate-limited", Severity: Warning, Certainty: Certain,
 		Happened: fmt.Sprintf("The %v may have %d %s per second on each member. Beyond that in the last minute: %s.", subject, limit, resource, clients),
-		Meaning:  "These requests were refused. Other users and prefixes are not affected.",
+		Meaning:  "These requests had to wait, or were refused if that would have taken too long. Other users and prefixes are not affected.",
 		Advice:   "Find out why the client sends so many requests. If it has to, raise the limit.",
 		Command:  raiseCommand(q, resource, limit), needsLeader: true,
 	}
 	if q.ReportOnly {
-		one.Severity, one.Meaning = Note, "Nothing was refused, because this quota only reports."
+		one.Severity, one.Meaning = Note, "Nothing was delayed, because this quota only reports."
 	}
 	return []Finding{one}
 }

@@ -11,14 +11,16 @@ import (
 // longWaitSeconds is how long the requests of one client may wait for memory in all before that is more than a burst.
 const longWaitSeconds = 10
 
-// checkMemory finds the members on which clients wait for memory, or are refused for lack of it.
+// checkMemory finds the members on which clients wait for memory, or are refused for lack of it, and those whose
+// index is too large.
 func checkMemory(f *Facts) (found []Finding) {
 	for _, m := range f.Members {
+		found = append(found, checkIndex(m)...)
 		for _, pool := range []struct{ name, work, advice string }{
 			{"requests", "large writes", "Have the client send fewer large writes at once."},
 			{"reads", "reads", "Have the client read in pages, run fewer lists at once, or watch instead of listing again."},
 			{"watches", "watchers that catch up", "Have the client read its watches promptly, and start them at a recent revision."},
-			{"calls", "open calls and watchers", "Have the client make fewer calls at once, and cancel the watches that it does not need."},
+			{"calls", "open streams and watchers", "Have the client close the streams and watches that it does not need."},
 			{"snapshots", "snapshots", "Have the client download fewer snapshots at once."},
 		} {
 			clients := heldBack([]*Member{m}, func(h *keelsonpb.HeldBack) bool { return h.MemoryPool == pool.name })
@@ -50,6 +52,25 @@ func checkMemory(f *Facts) (found []Finding) {
 		}
 	}
 	return found
+}
+
+// checkIndex finds an index of keys that takes more than a quarter of the member's memory limit.
+func checkIndex(m *Member) []Finding {
+	if m.Last == nil {
+		return nil
+	}
+	index := uint64(m.Last.value("keelson_memory_index_bytes", ""))
+	limit := uint64(m.Last.value("keelson_memory_limit_bytes", ""))
+	if 4*index <= limit {
+		return nil
+	}
+	return []Finding{{
+		ID: "index-too-large", Severity: Warning, Certainty: Certain, Members: names([]*Member{m}),
+		Happened: fmt.Sprintf("On %s, the index of keys takes %s, more than a quarter of the memory limit of %s.",
+			m, humanize.IBytes(index), humanize.IBytes(limit)),
+		Meaning: "The index cannot wait or shrink, so under load the member may exceed its limit and be killed.",
+		Advice:  fmt.Sprintf("Delete keys, or give the member more memory and set --memory-limit=%dMiB.", 5*index>>20),
+	}}
 }
 
 // memoryPressure returns how many calls a pool has refused and dropped, and the longest that a client has waited (seconds). If

@@ -10,7 +10,9 @@
 // All figures are averages over about the last ten seconds. Older calls fade out exponentially: nothing has to run
 // periodically, and two readers do not disturb each other.
 //
+// HeldBack is the one table of the clients that a limit has delayed or refused.
+//
 // Goroutines: none. A Meter is safe for concurrent use.
 //
-// Limits: MaxRows, maxSamplesPerSecond and maxPrefixBytes.
+// Limits: MaxRows, maxSamplesPerSecond, maxPrefixBytes and maxHeldBack.
 package meter

@@ -23,7 +23,7 @@ func (t *Throttle) Collector() prometheus.Collector {
 		max:      prometheus.NewDesc("keelson_quota_limit", "The limit of a quota: bytes, keys, or reads or writes per second.", labels, nil),
 		used:     prometheus.NewDesc("keelson_quota_used", "The bytes or keys that a prefix with such a limit holds.", labels, nil),
 		met: prometheus.NewDesc("keelson_quota_exceeded_total",
-			"Requests to this member that a limit has refused, or that a rate in mode report would have refused.", labels, nil),
+			"Requests to this member that a limit has refused or delayed, or that a rate in mode report would have.", labels, nil),
 	}
 }
 

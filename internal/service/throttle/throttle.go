@@ -1,17 +1,16 @@
-// Package throttle enforces the rates of quotas on one member, remembers which clients have met a quota there, and
-// reports both, also as metrics. What a prefix may hold is enforced by package quota, when a command is applied.
+// Package throttle enforces the rates of quotas on one member, and reports who meets a quota there, also as metrics.
+// What a prefix may hold is enforced by package quota, when a command is applied.
 //
-// A rate allows a burst of one second's requests. A request that is refused takes nothing from any rate.
+// A rate allows a burst of one second's requests. Further ones get a later turn, in the order of their arrival. A
+// request that does not use its turn takes nothing from any rate.
 //
 // Goroutines: none. A Throttle is safe for concurrent use.
 //
-// Limits: maxHeldBack and heldBackPeriod.
+// Limits: maxDelay.
 package throttle
 
 import (
-	"errors"
-	"fmt"
-	"maps"
+	"bytes"
 	"slices"
 	"sync"
 	"time"
@@ -22,13 +21,16 @@ import (
 	"github.com/keelson-db/keelson/internal/state/quota"
 )
 
-// ErrRate is returned (wrapped) for a request beyond a rate.
-var ErrRate = errors.New("keelson: rate limit exceeded")
-
 // limit is one limit of one quota.
 type limit struct {
 	subject  quota.Subject
 	resource quota.Resource
+}
+
+// outcome is a limit that a request has met.
+type outcome struct {
+	limit
+	reportOnly bool
 }
 
 // Rate is a limit on requests per second.
@@ -41,24 +43,24 @@ type Rate struct {
 // Throttle is the state of the rates on one member.
 type Throttle struct {
 	quotas func() *quota.View
+	held   *meter.HeldBack
 
 	mu   sync.Mutex
-	view *quota.View         // for which paid and met were last pruned
-	paid map[limit]time.Time // until when the admitted requests have used up a rate
-	met  map[outcome]int64   // requests since the start
-	held heldBack
+	view *quota.View        // for which paid and met were last pruned
+	paid map[Rate]time.Time // until when the admitted requests have used up a rate
+	met  map[outcome]int64  // requests since the start
 }
 
-// New returns a Throttle for the quotas that a function returns.
-func New(quotas func() *quota.View) *Throttle {
-	return &Throttle{quotas: quotas, paid: map[limit]time.Time{}, met: map[outcome]int64{}}
+// New returns a Throttle for the quotas that a function returns. It records in held whom they hold back.
+func New(quotas func() *quota.View, held *meter.HeldBack) *Throttle {
+	return &Throttle{quotas: quotas, held: held, paid: map[Rate]time.Time{}, met: map[outcome]int64{}}
 }
 
 // Active reports whether there is any quota. It is cheap.
 func (t *Throttle) Active() bool { return t.quotas().Len() > 0 }
 
 // Rates returns the rates that apply to a request of a user. A range counts for the prefixes of its first key. A transaction
-// counts once for each rate that one of its operations has, in either branch. Deletes have none.
+// counts once for each rate that one of its operations has, in either branch. Deletes and health checks have none.
 func (t *Throttle) Rates(user string, request any) []Rate {
 	s := search{view: t.quotas()}
 	if user != "" {
@@ -66,13 +68,28 @@ func (t *Throttle) Rates(user string, request any) []Rate {
 	}
 	switch r := request.(type) {
 	case *pb.RangeRequest:
-		s.operation(r.Key, quota.Reads)
+		if !isHealthCheck(r) {
+			s.operation(r.Key, quota.Reads)
+		}
 	case *pb.PutRequest:
 		s.operation(r.Key, quota.Writes)
 	case *pb.TxnRequest:
-		s.txn(r)
+		s.txn(r, writes(r))
 	}
 	return s.found
+}
+
+// isHealthCheck reports whether a range is the probe of etcdctl or of Kubernetes, whose key has its prefix in front.
+func isHealthCheck(r *pb.RangeRequest) bool {
+	return len(r.RangeEnd) == 0 && (string(r.Key) == "health" || bytes.HasSuffix(r.Key, []byte("/health")))
+}
+
+// writes reports whether a transaction has a put or a delete.
+func writes(r *pb.TxnRequest) bool {
+	write := func(op *pb.RequestOp) bool {
+		return op.GetRequestPut() != nil || op.GetRequestDeleteRange() != nil || writes(op.GetRequestTxn())
+	}
+	return slices.ContainsFunc(r.GetSuccess(), write) || slices.ContainsFunc(r.GetFailure(), write)
 }
 
 // search collects the rates of a request.
@@ -82,15 +99,18 @@ type search struct {
 	found []Rate
 }
 
-func (s *search) txn(r *pb.TxnRequest) {
+// txn leaves out the single keys that a write reads, because that is how clients learn the outcome of the write.
+func (s *search) txn(r *pb.TxnRequest, isWrite bool) {
 	for _, op := range slices.Concat(r.Success, r.Failure) {
 		switch op := op.GetRequest().(type) {
 		case *pb.RequestOp_RequestRange:
-			s.operation(op.RequestRange.GetKey(), quota.Reads)
+			if !isWrite || len(op.RequestRange.GetRangeEnd()) > 0 {
+				s.operation(op.RequestRange.GetKey(), quota.Reads)
+			}
 		case *pb.RequestOp_RequestPut:
 			s.operation(op.RequestPut.GetKey(), quota.Writes)
 		case *pb.RequestOp_RequestTxn:
-			s.txn(op.RequestTxn)
+			s.txn(op.RequestTxn, isWrite)
 		}
 	}
 }
@@ -111,51 +131,5 @@ func (s *search) add(q *quota.Quota, resource quota.Resource) {
 	}
 	if r.perSecond > 0 && !slices.Contains(s.found, r) {
 		s.found = append(s.found, r)
-	}
-}
-
-// Admit counts a request for its rates, or refuses it with ErrRate.
-func (t *Throttle) Admit(by meter.Client, rates []Rate) error {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	t.prune()
-	now := time.Now()
-	for _, r := range rates {
-		if _, ok := t.pay(r, now); !ok && !r.reportOnly {
-			t.record(by, outcome{r.limit, false}, now)
-			return fmt.Errorf(`%w: %v may have %d %s per second on each member; the request was not executed: send it again later, or raise the limit with "keelson quota set"`,
-				ErrRate, r.subject, r.perSecond, r.resource)
-		}
-	}
-	for _, r := range rates {
-		if until, ok := t.pay(r, now); ok {
-			t.paid[r.limit] = until
-		} else {
-			t.record(by, outcome{r.limit, true}, now)
-		}
-	}
-	return nil
-}
-
-// pay returns until when a rate would be used up after another request, and whether that is within its burst.
-func (t *Throttle) pay(r Rate, now time.Time) (until time.Time, ok bool) {
-	ahead := max(t.paid[r.limit].Sub(now), 0) + time.Second/time.Duration(r.perSecond)
-	return now.Add(ahead), ahead <= time.Second
-}
-
-// Refused records a command for which a prefix had no room.
-func (t *Throttle) Refused(by meter.Client, e *quota.ExceededError) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	t.prune()
-	t.record(by, outcome{limit{e.Subject, e.Resource}, false}, time.Now())
-}
-
-// prune forgets the quotas that were removed.
-func (t *Throttle) prune() {
-	if view := t.quotas(); view != t.view {
-		t.view = view
-		maps.DeleteFunc(t.paid, func(l limit, _ time.Time) bool { return view.Get(l.subject) == nil })
-		maps.DeleteFunc(t.met, func(o outcome, _ int64) bool { return view.Get(o.subject) == nil })
 	}
 }

@@ -1,7 +1,9 @@
 package throttle
 
 import (
+	"context"
 	"errors"
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -33,13 +35,13 @@ func newThrottle(t *testing.T, quotas ...*keelsonpb.SetQuotaRequest) *Throttle {
 		}
 	}
 	table.Publish()
-	return New(table.View)
+	return New(table.View, new(meter.HeldBack))
 }
 
-// admitted sends a request 100 times at once.
+// admitted sends a request that cannot wait 100 times at once.
 func (t *Throttle) admitted(user string, request any) (n int) {
 	for range 100 {
-		if t.Admit(meter.Client{User: user}, t.Rates(user, request)) == nil {
+		if t.Take(meter.Client{User: user}, t.Rates(user, request), time.Now()) == nil {
 			n++
 		}
 	}
@@ -71,15 +73,16 @@ func TestRates(t *testing.T) {
 				t.Errorf("%s: %d admitted, want %d", c.name, got, c.want)
 			}
 		}
-		if held := th.HeldBack(); len(held) != 4 || held[0].User != "carol" || held[0].Requests != 99 || !held[0].ReportOnly {
+		carol := func(h *keelsonpb.HeldBack) bool { return h.User == "carol" && h.Requests == 99 && h.ReportOnly }
+		if held := th.held.List(); len(held) != 4 || !slices.ContainsFunc(held, carol) {
 			t.Errorf("held back: %v", held)
 		}
 		time.Sleep(time.Second / 2)
 		if got := th.admitted("", put); got != 5 {
 			t.Errorf("after half a second: %d admitted, want 5", got)
 		}
-		time.Sleep(2 * heldBackPeriod)
-		if held := th.HeldBack(); len(held) > 0 {
+		time.Sleep(2 * meter.HeldBackTime)
+		if held := th.held.List(); len(held) > 0 {
 			t.Errorf("still held back: %v", held)
 		}
 	})
@@ -87,5 +90,63 @@ func TestRates(t *testing.T) {
 	registry.MustRegister(th.Collector())
 	if families, err := registry.Gather(); err != nil || len(families) != 2 || len(families[0].Metric) != 4 {
 		t.Errorf("metrics: %v, %v", families, err)
+	}
+}
+
+func TestRateDelaysWithinTheDeadline(t *testing.T) {
+	th := newThrottle(t, &keelsonpb.SetQuotaRequest{User: "u", MaxWrites: proto.Int64(2)})
+	synctest.Test(t, func(t *testing.T) {
+		start := time.Now()
+		take := func(deadline time.Time) *Turn {
+			return th.Take(meter.Client{}, th.Rates("u", new(pb.PutRequest)), deadline)
+		}
+		turns := []*Turn{take(time.Time{}), take(time.Time{}), take(start.Add(time.Second))}
+		if err := take(start.Add(time.Second / 2)).Wait(t.Context()); !errors.Is(err, ErrRate) {
+			t.Errorf("a turn after the deadline: %v", err)
+		}
+		gone, cancel := context.WithCancel(t.Context())
+		cancel()
+		if err := take(time.Time{}).Wait(gone); !errors.Is(err, context.Canceled) {
+			t.Errorf("a caller that has gone: %v", err)
+		}
+		turns = append(turns, take(time.Time{})) // neither of the two has used up a turn
+		for i, want := range []time.Duration{0, 0, time.Second / 2, time.Second} {
+			if err := turns[i].Wait(t.Context()); err != nil || time.Since(start) != want {
+				t.Errorf("request %d: %v after %v, want it after %v", i, err, time.Since(start), want)
+			}
+		}
+	})
+}
+
+func TestWhatCountsForARate(t *testing.T) {
+	th := newThrottle(t, &keelsonpb.SetQuotaRequest{User: "u", MaxReads: proto.Int64(1), MaxWrites: proto.Int64(1)})
+	read := func(r *pb.RangeRequest) *pb.RequestOp {
+		return &pb.RequestOp{Request: &pb.RequestOp_RequestRange{RequestRange: r}}
+	}
+	get, list := read(new(pb.RangeRequest)), read(&pb.RangeRequest{RangeEnd: []byte("z")})
+	put := &pb.RequestOp{Request: &pb.RequestOp_RequestPut{RequestPut: new(pb.PutRequest)}}
+	remove := &pb.RequestOp{Request: &pb.RequestOp_RequestDeleteRange{RequestDeleteRange: new(pb.DeleteRangeRequest)}}
+	txn := func(then, otherwise *pb.RequestOp) *pb.TxnRequest {
+		return &pb.TxnRequest{Success: []*pb.RequestOp{then}, Failure: []*pb.RequestOp{otherwise}}
+	}
+	for name, c := range map[string]struct {
+		request proto.Message
+		want    string
+	}{
+		"Kubernetes' health check": {&pb.RangeRequest{Key: []byte("/registry/health")}, ""},
+		"etcdctl's health check":   {&pb.RangeRequest{Key: []byte("health")}, ""},
+		"a list from that key on":  {&pb.RangeRequest{Key: []byte("health"), RangeEnd: []byte{0}}, "reads"},
+		"Kubernetes' delete":       {txn(remove, get), ""},
+		"Kubernetes' update":       {txn(put, get), "writes"},
+		"a list beside a delete":   {txn(remove, list), "reads"},
+		"gets in a transaction":    {txn(get, get), "reads"},
+	} {
+		got := ""
+		for _, r := range th.Rates("u", c.request) {
+			got += string(r.resource)
+		}
+		if got != c.want {
+			t.Errorf("%s counts for %q, want %q", name, got, c.want)
+		}
 	}
 }

@@ -10,7 +10,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/keelson-db/keelson/internal/base/budget"
 	"github.com/keelson-db/keelson/internal/pb/keelsonpb"
 	"github.com/keelson-db/keelson/internal/service/meter"
 	"github.com/keelson-db/keelson/internal/service/throttle"
@@ -32,7 +31,7 @@ const (
 type Sources struct {
 	Meter    *meter.Meter
 	Throttle *throttle.Throttle
-	Budget   *budget.Budget // nil if there is no memory limit
+	HeldBack *meter.HeldBack
 	Hub      *watch.Hub
 	Members  *membership.Table
 	Store    *mvcc.Store
@@ -63,7 +62,7 @@ func (s Sources) Top(r *keelsonpb.TopRequest) *keelsonpb.TopResponse {
 		Clients:  first(rows, slices.Collect(maps.Values(l.clients)), func(c *keelsonpb.ClientLoad) float64 { return cost(c.Load) }),
 		Watchers: first(rows, l.watchers, watcherCost),
 		Quotas:   s.Throttle.Quotas(),
-		HeldBack: first(rows, append(s.Throttle.HeldBack(), heldBackByMemory(s.Budget)...), func(h *keelsonpb.HeldBack) float64 { return float64(h.Requests) }),
+		HeldBack: first(rows, s.HeldBack.List(), func(h *keelsonpb.HeldBack) float64 { return float64(h.Requests) }),
 	}
 }
 

@@ -4,8 +4,8 @@ import (
 	"context"
 	"time"
 
-	"github.com/keelson-db/keelson/internal/base/budget"
 	"github.com/keelson-db/keelson/internal/base/notify"
+	"github.com/keelson-db/keelson/internal/service/budget"
 	"github.com/keelson-db/keelson/internal/service/meter"
 	"github.com/keelson-db/keelson/internal/state/mvcc"
 )
@@ -15,8 +15,7 @@ import (
 type Stream struct {
 	// Client names the client that watches, for Watchers. The owner may set it before it creates watchers.
 	Client meter.Client
-	// Memory limits the history that the sender holds. The owner may replace it before it calls Next, and then releases it
-	// in the end.
+	// Memory limits the history that the sender holds. The owner may replace it before it calls Next.
 	Memory Memory
 	// Tally limits the watchers. The owner may set it before it creates any; then the Hub's mutex guards it.
 	Tally *budget.Tally

@@ -4,16 +4,16 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/keelson-db/keelson/internal/base/budget"
+	"github.com/keelson-db/keelson/internal/service/budget"
 	"github.com/keelson-db/keelson/internal/state/mvcc"
 )
 
 func TestWatchersCountAgainstMemory(t *testing.T) {
 	f := newFixture(t, mvcc.Options{})
 	defer f.close(t)
-	b := budget.New(budget.NewPlan(budget.MinLimit))
+	b := budget.New(budget.MinLimit)
 	s := New(f.store, Options{}).NewStream(0)
-	s.Tally = b.Calls.Tally(budget.Client{}, 1024)
+	s.Tally = b.Tally(budget.Holder{})
 	create := func() (reason string) {
 		s.Create(CreateRequest{Key: make([]byte, 5<<20)})
 		drain(t, s, nextMaxResponses, func(r *Response) { reason = r.Reason })
@@ -26,9 +26,7 @@ func TestWatchersCountAgainstMemory(t *testing.T) {
 		t.Error("a cancelled watcher still counts")
 	}
 	s.Close()
-	for _, pool := range b.Status() {
-		if pool.Used != 0 {
-			t.Errorf("after the stream: %+v", pool)
-		}
+	if err := s.Tally.Add(1); err != nil {
+		t.Errorf("after the stream: %v", err)
 	}
 }

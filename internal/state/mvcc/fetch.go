@@ -40,6 +40,14 @@ func (r *reader) newFetcher(sp span, expected int) fetcher {
 	return r.s.newFetcher(sp, expected)
 }
 
+// stored returns where the reader finds records.
+func (r *reader) stored() storage.Reader {
+	if r.snapshot != nil {
+		return r.snapshot
+	}
+	return r.s.engine
+}
+
 func (f *fetcher) close() (err error) {
 	for _, it := range [...]*storage.Iter{f.it, f.run} {
 		if it != nil {

@@ -43,13 +43,12 @@ func TestQueryIsWholeOrOutgrown(t *testing.T) {
 				t.Fatal(err)
 			}
 			_, err = read(q, fixedMemory(100_000))
-			outgrown, ok := errors.AsType[*OutgrownError](err)
-			if !ok || outgrown.Bytes >= whole.Bytes {
-				t.Fatalf("%+v with too little memory: %#v", q, err)
+			if !errors.Is(err, ErrOutgrown) {
+				t.Fatalf("%+v with too little memory: %v", q, err)
 			}
-			again, err := read(q, fixedMemory(outgrown.Estimate+outgrown.Estimate/16))
+			again, err := read(q, fixedMemory(3*whole.Bytes))
 			if err != nil || !bytes.Equal(bytes.Join(again.Frames, nil), bytes.Join(whole.Frames, nil)) || again.More != whole.More {
-				t.Errorf("%+v with the estimate of %d bytes is not the whole result: %v", q, outgrown.Estimate, err)
+				t.Errorf("%+v with enough memory is not the whole result: %v", q, err)
 			}
 		}
 	}

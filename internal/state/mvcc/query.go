@@ -52,10 +52,6 @@ func (q *RangeQuery) matches(create, mod Rev) bool {
 		(q.MinCreate == 0 || create >= q.MinCreate) && (q.MaxCreate == 0 || create <= q.MaxCreate)
 }
 
-// Pageable reports whether the result consists of the first records of the range in key order, without
-// sorting or filtering, so that the range can be read in pages.
-func (q RangeQuery) Pageable() bool { return q.plan().stream }
-
 // plan is a query with the steps to execute it.
 type plan struct {
 	RangeQuery

@@ -48,26 +48,24 @@ func (r *reader) query(ctx context.Context, q RangeQuery) (*RangeResult, error) 
 	}
 	switch {
 	case err != nil, sp.kind == spanEmpty:
+	case r.allowsRest && p.stream && !q.CountOnly && sp.kind != spanOne:
+		err = r.streamHead(ctx, p, sp, res, !now)
 	case !now:
 		err = r.rangeByScan(ctx, p, sp, res)
 	case q.CountOnly:
 		res.Count = int64(r.root.count(sp))
 	case sp.kind == spanOne && !p.filtered():
 		err = r.rangeOneKey(p, sp, res)
-	case p.stream && r.allowsRest && p.MaxBytes == 0:
-		err = r.streamHead(ctx, p, sp, res)
 	case p.stream:
 		err = r.streamByIndex(ctx, p, sp, res)
 	default:
 		err = r.sortByIndex(ctx, p, sp, res)
 	}
 	if err == nil {
-		err = r.settle(p, sp, res)
+		err = res.settle()
 	}
 	if err != nil {
-		if res.Rest != nil {
-			_ = res.Rest.Close() // it was not read
-		}
+		CloseRests(res.Rest)
 		res.Release()
 		return nil, err
 	}
@@ -184,7 +182,7 @@ func (r *reader) sortByIndex(ctx context.Context, p plan, sp span, res *RangeRes
 	total := r.root.count(sp)
 	res.Count = int64(total)
 	items := r.collectItems(p, sp, total)
-	if !res.coverScratch(len(items)*sortedItemBytes, 0) {
+	if !res.coverScratch(len(items) * sortedItemBytes) {
 		return nil
 	}
 	fetch := r.newFetcher(sp, len(items))
@@ -203,12 +201,12 @@ func (r *reader) sortByIndex(ctx context.Context, p plan, sp span, res *RangeRes
 		res.More = true
 	}
 	if p.MaxBytes = 0; r.allowsRest {
-		p.MaxBytes = headBytes
+		p.MaxBytes = r.headRoom()
 	}
 	if err := r.addItems(ctx, p, items, &fetch, res); err != nil {
 		return err
 	}
-	return r.leaveRest(res, p, sp, items[res.N:], len(items)-res.N)
+	return r.leaveRest(res, Rest{plan: p, span: sp, items: items[res.N:], left: len(items) - res.N})
 }
 
 // addItems adds the records of items to an empty result, or fewer if it is full before.
@@ -282,7 +280,7 @@ func sortItems(ctx context.Context, p plan, items []*Item, fetch *fetcher, res *
 				return nil, context.Cause(ctx)
 			}
 			kv, err := fetch.record(it)
-			if err != nil || !res.coverScratch(len(kv), 1) {
+			if err != nil || !res.coverScratch(len(kv)) {
 				return nil, err
 			}
 			rec, ok := decodeRecord(kv)

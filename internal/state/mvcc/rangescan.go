@@ -73,7 +73,7 @@ func (r *reader) streamByScan(ctx context.Context, p plan, sp span, res *RangeRe
 	f.endFrame()
 	res.LastKey = last
 	res.Count = int64(res.N)
-	if res.More && res.covered() {
+	if res.More && res.covered() && r.snapshot == nil { // a Rest knows its count
 		res.Count, err = r.countAtRev(ctx, sp, p.Rev)
 	}
 	return err
@@ -96,7 +96,7 @@ func (r *reader) sortByScan(ctx context.Context, p plan, sp span, res *RangeResu
 		res.Count++
 		if p.matches(rec.create, rec.mod) {
 			rows = append(rows, scannedRecord{key: unsafeString(rec.key), kv: kv, rec: rec})
-			return res.coverScratch(len(kv)+2*sortedItemBytes, 1)
+			return res.coverScratch(len(kv) + 2*sortedItemBytes)
 		}
 		return true
 	})
@@ -199,7 +199,7 @@ func (r *reader) scan(ctx context.Context, sp span, rev Rev, yield func(key stri
 		return same, true
 	}
 	stopped := false
-	err := r.s.scanStored(ctx, sp, rev, func(key string, kv []byte) bool {
+	err := scanStored(ctx, r.stored(), sp, rev, func(key string, kv []byte) bool {
 		same, goOn := flush(key, false)
 		if goOn && !same {
 			goOn = yield(key, kv)
@@ -226,8 +226,8 @@ func (r *reader) overlay(sp span, rev Rev) []*Event {
 }
 
 // scanStored is like scan, but reads only the engine.
-func (s *Store) scanStored(ctx context.Context, sp span, rev Rev, yield func(key string, kv []byte) bool) (err error) {
-	it, err := s.engine.Iter(sp.bounds())
+func scanStored(ctx context.Context, stored storage.Reader, sp span, rev Rev, yield func(string, []byte) bool) (err error) {
+	it, err := stored.Iter(sp.bounds())
 	if err != nil {
 		return err
 	}
@@ -258,7 +258,7 @@ func (s *Store) scanStored(ctx context.Context, sp span, rev Rev, yield func(key
 			if !ok {
 				return &storage.DamagedError{Table: "records", Key: bytes.Clone(it.Key()), Reason: "the key is not escaped"}
 			}
-			if kv, err = large.Record(s.engine, kv); err != nil || !yield(unsafeString(key), kv) {
+			if kv, err = large.Record(stored, kv); err != nil || !yield(unsafeString(key), kv) {
 				return err
 			}
 		}

@@ -1,58 +1,54 @@
 package mvcc
 
 import (
-	"cmp"
 	"context"
 	"errors"
 )
 
 const (
-	// headBytes is the size from which on a result that may have a Rest takes no further record.
+	// headBytes is the size at which a view's results stop taking records and leave them to a Rest. A Rest costs a
+	// snapshot and a pass for its size, so a lower value would save memory and slow down results of medium size.
 	headBytes = 1 << 20
-	// partBytes is the size from which on a part of a Rest takes no further record.
+	// partBytes is the same for each part of a Rest. Larger parts cost less, and keep a processor for longer.
 	partBytes = 256 << 10
 )
 
 // Rest is the records of a large result that are not read yet. It reads them in parts, from a snapshot of the engine, so it
-// outlives its View and does not block GC. One goroutine uses it, and must Close it.
+// outlives its View and does not block GC. One goroutine uses it, and must close it with CloseRests.
+// A nil Rest has no records.
 type Rest struct {
 	reader reader
 	plan   plan
 	span   span    // in key order, it begins at the next record
 	items  []*Item // the next records of a sorted result; nil in key order
 	left   int     // records
+	byScan bool    // the revision has no index
 }
 
-// AllowRest lets the view's queries leave all but their first records to RangeResult.Rest. Those for a revision without an index
-// are always whole.
+// AllowRest lets the view's queries leave all but their first records to RangeResult.Rest. Only a sorted or filtered
+// result at a revision without an index is still whole.
 func (v *View) AllowRest() { v.allowsRest = true }
 
-// GuessRest returns about how large a query's result is if it is likely to have a Rest, and otherwise 0. It looks at one key.
-func (v *View) GuessRest(q RangeQuery) (bytes int64) {
-	sp := spanOf(q.Key, q.End)
-	keys := int64(v.p.root.count(sp))
-	if q.Limit > 0 {
-		keys = min(keys, q.Limit)
+// headRoom returns RangeQuery.MaxBytes for a result that may have a Rest. The results of a view share headBytes.
+func (r *reader) headRoom() int64 {
+	if r.allowance == nil {
+		return headBytes
 	}
-	if q.CountOnly || keys == 0 {
-		return 0
-	}
-	eachItem(v.p.root, sp, func(it *Item) bool {
-		if bytes = keys * int64(len(it.Key())); !q.KeysOnly {
-			bytes = keys * int64(cmp.Or(it.length(), largeRecordBytes))
-		}
-		return false
-	})
-	if bytes <= headBytes {
-		return 0
-	}
-	return bytes
+	return max(headBytes-r.allowance.earlier, 1)
 }
 
-// streamHead is streamByIndex for a result that may have a Rest.
-func (r *reader) streamHead(ctx context.Context, p plan, sp span, res *RangeResult) error {
-	p.MaxBytes = headBytes
-	if err := r.streamByIndex(ctx, p, sp, res); err != nil || !res.More {
+// stream adds records in key order.
+func (r *reader) stream(ctx context.Context, p plan, sp span, res *RangeResult, byScan bool) error {
+	if byScan {
+		return r.streamByScan(ctx, p, sp, res)
+	}
+	return r.streamByIndex(ctx, p, sp, res)
+}
+
+// streamHead is stream for a result that may have a Rest.
+func (r *reader) streamHead(ctx context.Context, p plan, sp span, res *RangeResult, byScan bool) error {
+	p.MaxBytes = r.headRoom()
+	if err := r.stream(ctx, p, sp, res, byScan); err != nil || !res.More {
 		return err
 	}
 	wanted := res.Count
@@ -60,28 +56,40 @@ func (r *reader) streamHead(ctx context.Context, p plan, sp span, res *RangeResu
 		wanted = min(wanted, p.Limit)
 	}
 	res.More, sp.lo = wanted < res.Count, string(res.LastKey)+"\x00"
-	return r.leaveRest(res, p, sp, nil, int(wanted)-res.N)
+	return r.leaveRest(res, Rest{plan: p, span: sp, left: int(wanted) - res.N, byScan: byScan})
 }
 
 // leaveRest gives a result its Rest, unless it is complete or has outgrown its memory.
-func (r *reader) leaveRest(res *RangeResult, p plan, sp span, items []*Item, left int) error {
-	if left == 0 || !res.covered() {
+func (r *reader) leaveRest(res *RangeResult, rest Rest) error {
+	if rest.left == 0 || !res.covered() {
 		return nil
 	}
 	snapshot, err := r.s.engine.View()
 	if err != nil {
 		return err
 	}
-	p.MaxBytes = partBytes
-	res.Rest = &Rest{reader: reader{s: r.s, root: r.root, frozen: r.frozen, snapshot: snapshot}, plan: p, span: sp, items: items, left: left}
+	res.Rest = new(rest)
+	res.Rest.plan.MaxBytes = partBytes
+	res.Rest.reader = reader{s: r.s, root: r.root, frozen: r.frozen, snapshot: snapshot}
 	return nil
 }
 
 // Len returns the number of records that are left.
-func (r *Rest) Len() int { return r.left }
+func (r *Rest) Len() int {
+	if r == nil {
+		return 0
+	}
+	return r.left
+}
 
 // Bytes returns the length of the frames that are left.
 func (r *Rest) Bytes(ctx context.Context) (total int64, err error) {
+	if r == nil {
+		return 0, nil
+	}
+	if r.byScan {
+		return r.bytesByScan(ctx)
+	}
 	fetch := r.reader.newFetcher(r.span, r.left)
 	defer func() { err = errors.Join(err, fetch.close()) }()
 	var c cursor
@@ -108,6 +116,19 @@ func (r *Rest) Bytes(ctx context.Context) (total int64, err error) {
 	return total, nil
 }
 
+// bytesByScan reads a copy of the Rest to its end, because no index knows the lengths of its records.
+func (r *Rest) bytesByScan(ctx context.Context) (total int64, err error) {
+	for trial := *r; trial.left > 0; {
+		part, err := trial.Next(ctx)
+		if err != nil {
+			return 0, err
+		}
+		total += part.Bytes
+		part.Release()
+	}
+	return total, nil
+}
+
 // Next returns the next part, of which only the frames matter. Len must not be 0.
 func (r *Rest) Next(ctx context.Context) (part *RangeResult, err error) {
 	part = new(RangeResult)
@@ -117,15 +138,24 @@ func (r *Rest) Next(ctx context.Context) (part *RangeResult, err error) {
 		r.items = r.items[part.N:]
 	} else {
 		r.plan.Limit = int64(r.left)
-		err = r.reader.streamByIndex(ctx, r.plan, r.span, part)
+		err = r.reader.stream(ctx, r.plan, r.span, part, r.byScan)
 		r.span.lo = string(part.LastKey) + "\x00"
+	}
+	if err == nil && part.N == 0 {
+		err = missingRecordError(r.span.lo)
 	}
 	r.left -= part.N
 	return part, err
 }
 
-// Close releases the snapshot.
-func (r *Rest) Close() error { return r.reader.snapshot.Close() }
+// CloseRests releases the snapshots of those rests that are not nil.
+func CloseRests(rests ...*Rest) {
+	for _, r := range rests {
+		if r != nil {
+			_ = r.reader.snapshot.Close() // it was only read
+		}
+	}
+}
 
 // frameBytes returns the length of an item's record in a result. It reads a record whose length is not known yet.
 func (f *fetcher) frameBytes(p plan, it *Item) (int64, error) {

@@ -28,6 +28,8 @@ func TestRestCompletesResult(t *testing.T) {
 	for _, q := range []RangeQuery{
 		{}, {Limit: 1300}, {Rev: v.Rev() - 50}, {KeysOnly: true}, {Sort: SortDescend, Limit: 1300}, {Target: ByMod}, {MinMod: 200},
 		{Target: ByValue, KeysOnly: true},
+		// Revisions this old get no index from two requests.
+		{Rev: 450}, {Rev: 460, Limit: 440},
 	} {
 		q.Key, q.End = []byte("k"), []byte("l")
 		v.allowsRest = false
@@ -66,8 +68,9 @@ func checkRest(t *testing.T, q RangeQuery, head *RangeResult, want []byte) {
 		}
 		frames = append(frames, part.Frames...)
 	}
-	if err := head.Rest.Close(); err != nil || !bytes.Equal(bytes.Join(frames, nil), want) {
-		t.Errorf("%+v: the parts are not the whole result: %v", q, err)
+	CloseRests(head.Rest)
+	if !bytes.Equal(bytes.Join(frames, nil), want) {
+		t.Errorf("%+v: the parts are not the whole result", q)
 	}
 }
 

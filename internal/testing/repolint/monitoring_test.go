@@ -9,8 +9,8 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/keelson-db/keelson/internal/base/budget"
 	"github.com/keelson-db/keelson/internal/base/metrics"
+	"github.com/keelson-db/keelson/internal/service/budget"
 	"github.com/keelson-db/keelson/internal/service/throttle"
 )
 
@@ -29,8 +29,8 @@ func exportedMetrics() map[string]bool {
 		set := metrics.New()
 		set.GRPC.Register(nil, true)
 		set.AddBackup("", nil)
-		set.Add(budget.New(budget.Plan{}).Collectors()...)
-		set.Add(throttle.New(nil).Collector())
+		set.Add(budget.New(budget.MinLimit).Collectors()...)
+		set.Add(throttle.New(nil, nil).Collector())
 		set.Registry.Describe(descriptions)
 	}()
 	names := map[string]bool{}
