@@ -244,7 +244,7 @@ func (r *Restorer) print(out *cmdline.Printer, plan bootstrap.Plan, done etcdimp
 	}
 	if r.datastore.log != nil {
 		facts.Datastore = r.target()
-		text = fmt.Sprintf("%s, in %s.\nStart servers above it with: %s", text, took, r.startCommand())
+		text = fmt.Sprintf("%s, in %s.\nStart servers on it with: %s", text, took, r.startCommand())
 		return out.Result(text, facts)
 	}
 	facts.Dir, facts.Bytes = r.target(), &done.Bytes

@@ -33,7 +33,7 @@ func (r *Restorer) DatastoreFlag(c *cobra.Command) {
 // open connects to the datastore and returns the configuration for a temporary data directory. The caller must call close.
 func (d *datastoreTarget) open(c *cobra.Command) (*config.Config, error) {
 	others := slices.DeleteFunc(serverFlags(), func(name string) bool { return name == "encryption-key" })
-	const reason = "has no effect with --datastore: the servers have no precious data directories"
+	const reason = "has no effect with --datastore: the servers rebuild their data directories"
 	if err := cmdline.RefuseFlags(c, others, reason); err != nil {
 		return nil, err
 	}

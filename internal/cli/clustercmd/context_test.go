@@ -29,7 +29,7 @@ func TestContexts(t *testing.T) {
 	check("context add up --endpoints a:1", cmdline.ExitArguments, "--replace")
 	check("context add x --endpoints a:1 --user ann:secret", cmdline.ExitArguments, "keeps no password")
 	check("context add x --endpoints a:1 --cacert /nowhere", cmdline.ExitArguments, "--cacert")
-	check("context add x --detect --root "+t.TempDir(), cmdline.ExitError, "no control-plane node")
+	check("context add x --detect --root "+t.TempDir(), cmdline.ExitError, "not a control-plane node")
 	check("context add no --user ann --endpoints "+up, 0, "context use no")
 	check("context use nonsense", cmdline.ExitError, "there is no context")
 	check("context use no", 0, "The current context is no")

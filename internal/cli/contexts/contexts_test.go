@@ -20,7 +20,7 @@ func TestDetect(t *testing.T) {
 		apiServerManifest: "kubeadm {[https://a:2379 https://b:2379] /pki/etcd/ca.crt /pki/c.crt /pki/c.key ",
 		"var/lib/rancher/k3s/server/db/etcd/member/wal":                        "k3s {[https://127.0.0.1:2379] /var/lib/rancher/k3s/server/tls/etcd/server-ca.crt ",
 		"var/lib/rancher/rke2/server/db/etcd/member/wal":                       "/var/lib/rancher/rke2/server/tls/etcd/client.key ",
-		"var/lib/rancher/k3s/server/db/etcd/name":                              "no control-plane node",
+		"var/lib/rancher/k3s/server/db/etcd/name":                              "not a control-plane node",
 		"var/lib/rancher/k3s/server/db/etcd/member/wal " + apiServerManifest:   "kubeadm and of k3s",
 		"etc/rancher/rke2/config.yaml data/server/db/etcd/member/wal":          "rke2 {[https://127.0.0.1:2379] /data/server/tls/etcd/server-ca.crt ",
 		"etc/rancher/k3s/config.yaml etc/rancher/k3s/config.yaml.d/store.yaml": "k3s {[https://a:2379 https://b:2379] /ca.crt   ",

@@ -42,7 +42,7 @@ func Detect(root string) (distribution string, c Context, err error) {
 	}
 	switch len(found) {
 	case 0:
-		return "", c, fmt.Errorf("this is no control-plane node of kubeadm, k3s or RKE2 with an etcd: "+
+		return "", c, fmt.Errorf("this is not a control-plane node of kubeadm, k3s or RKE2 with an etcd: "+
 			"%s has neither %s, nor var/lib/rancher/{k3s,rke2}/server/db/etcd/member, "+
 			"nor an http or https datastore-endpoint in etc/rancher/{k3s,rke2}/config.yaml. "+
 			"Give --endpoints and the certificates", root, apiServerManifest)

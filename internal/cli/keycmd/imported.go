@@ -17,7 +17,7 @@ import (
 // Losing it only makes an import more cautious.
 func (im *importer) notePath() (string, error) {
 	if info, err := os.Stat(im.path); im.path == "-" || err != nil || !info.Mode().IsRegular() {
-		return "", errors.New("it is no regular file")
+		return "", errors.New("it is not a regular file")
 	}
 	path, err := filepath.Abs(im.path)
 	if err != nil {

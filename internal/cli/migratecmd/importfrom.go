@@ -94,7 +94,7 @@ func (i *onlineImport) run(c *cobra.Command, format string) (err error) {
 		"It does not copy members, alarms and the remaining time of leases. Do not change users or roles until it has finished.")
 	if err := i.fetch(c.Context()); err != nil {
 		if strings.Contains(err.Error(), "snapshot is not supported") {
-			return cmdline.ExplainedError("%w: this is no etcd but most likely kine; "+
+			return cmdline.ExplainedError("%w: this is most likely kine, not etcd; "+
 				"stop it and name its database, such as --from postgres://… or --from sqlite:FILE", err)
 		}
 		return i.conn.Explain(fmt.Errorf("fetch a snapshot of the etcd: %w", err))
