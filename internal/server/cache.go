@@ -124,6 +124,13 @@ func (d *localState) replaceCache(dispose func(dir string) error) error {
 	return d.openEngine()
 }
 
+// discardCache sets the closed state aside, so that the next start restores it from the database.
+func (d *localState) discardCache(cause error) error {
+	d.env.Log.Error("the state of this server does not fit to the datastore: restoring it from there",
+		"error", cause.Error())
+	return setAsideDir(d.env.FS, d.stateDir())
+}
+
 // recoverCache prepares the data directory for another start after a server above a SQL database has ended with err. It returns
 // the error if the server cannot go on.
 func (d *localState) recoverCache(err error, database string) error {
@@ -131,9 +138,8 @@ func (d *localState) recoverCache(err error, database string) error {
 	case errors.Is(err, sqllog.ErrDiverged):
 		d.env.Log.Warn("the datastore does not continue the state of this server: starting again", "error", err.Error())
 		return nil
-	case errors.Is(err, sqllog.ErrTruncated), errors.Is(err, maintenance.ErrDiverged):
-		d.env.Log.Error("the state of this server does not fit to the datastore: restoring it from there", "error", err.Error())
-		return setAsideDir(d.env.FS, d.stateDir())
+	case errors.Is(err, sqllog.ErrTruncated), errors.Is(err, maintenance.ErrDiverged), storage.IsDamage(err):
+		return d.discardCache(err)
 	case errors.Is(err, sqlreplica.ErrDuplicateID):
 		d.env.Log.Warn("choosing another ID", "error", err.Error())
 		_, err = d.saveIdentity(newServerID(), database)

@@ -16,6 +16,7 @@ import (
 	"github.com/keelson-db/keelson/internal/datastore/sqltables"
 	"github.com/keelson-db/keelson/internal/state/command"
 	"github.com/keelson-db/keelson/internal/state/lease"
+	"github.com/keelson-db/keelson/internal/storage"
 )
 
 // datastore is the backend of a server above a log in a SQL database. Such servers have no connections to each other.
@@ -40,19 +41,28 @@ func openDatastore(ctx context.Context, b *base) (_ *datastore, err error) {
 		}
 	}()
 	start := &datastoreStart{datastore: ds, backups: ds.listBackups(ctx, c.Backups)}
-	for {
+	for mayRebuild := true; ; {
 		if ds.database, err = b.openLog(ctx); err != nil {
 			return nil, fmt.Errorf("--datastore: %w", err)
 		}
 		if err = start.open(ctx); err == nil {
 			break
 		}
-		if !errors.Is(err, errNewTimeline) && !errors.Is(err, sqllog.ErrDiverged) && !errors.Is(err, sqllog.ErrAppended) {
+		cause := err
+		rebuild := mayRebuild && storage.IsDamage(err)
+		again := errors.Is(err, errNewTimeline) || errors.Is(err, sqllog.ErrDiverged) || errors.Is(err, sqllog.ErrAppended)
+		if !rebuild && !again {
 			return nil, fmt.Errorf("open the data directory %s: %w%s", c.DataDir, err, hintDisk(err))
 		}
 		err = ds.closeData()
-		if ds.database, ds.data.engine, ds.data.machine = nil, nil, nil; err != nil {
+		if ds.database, ds.data.engine, ds.data.machine = nil, nil, nil; err != nil && !rebuild {
 			return nil, err
+		}
+		if rebuild {
+			mayRebuild = false // damage in a state that was just written means that the disk is bad
+			if err := ds.data.discardCache(cause); err != nil {
+				return nil, err
+			}
 		}
 	}
 	start.reportTimeline(ctx)

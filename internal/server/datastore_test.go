@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -165,6 +166,35 @@ func TestReplacedStateEndsItsAlarm(t *testing.T) {
 		if got := s.data.machine.Alarms(); len(got) != alarms {
 			t.Errorf("alarms %v, want %d", got, alarms)
 		}
+	}
+	if err := s.shutDown(t); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// TestDamagedStateIsRestoredFromDatastore removes the file that names the engine's MANIFEST.
+func TestDamagedStateIsRestoredFromDatastore(t *testing.T) {
+	t.Parallel()
+	flag, disk := "--datastore=sqlite:"+filepath.Join(t.TempDir(), "log.db"), vfs.NewMem()
+	s := startServer(t, disk, flag)
+	if _, err := pb.NewKVClient(s.conn).Put(t.Context(), &pb.PutRequest{Key: []byte("k")}); err != nil {
+		t.Fatal(err)
+	}
+	if err := s.shutDown(t); err != nil {
+		t.Fatal(err)
+	}
+	names, err := disk.List("d/" + stateDir)
+	marker := slices.IndexFunc(names, func(name string) bool { return strings.HasPrefix(name, "marker.manifest.") })
+	if marker < 0 {
+		t.Fatalf("the state has the files %q: %v", names, err)
+	}
+	if err := disk.Remove("d/" + stateDir + "/" + names[marker]); err != nil {
+		t.Fatal(err)
+	}
+	s = startServer(t, disk, flag)
+	got, err := pb.NewKVClient(s.conn).Range(t.Context(), &pb.RangeRequest{Key: []byte("k")})
+	if err != nil || got.Count != 1 {
+		t.Errorf("the server answers %v, %v", got, err)
 	}
 	if err := s.shutDown(t); err != nil {
 		t.Fatal(err)

@@ -53,6 +53,8 @@ func (x *Connection) CheckReachable() error {
 	advice := "If a server should run there, read the end of its log and start it again with its usual flags"
 	if x.DefaultEndpoint {
 		advice += ". Otherwise start a new one with \"keelson\", or give the address of one with --endpoints HOST:PORT"
+	} else {
+		advice += ". Otherwise give another address with --endpoints HOST:PORT"
 	}
 	return &exitCodeError{fmt.Errorf("no server responds at %s\n%s", strings.Join(silent, ", "), advice),
 		ExitConnection}
