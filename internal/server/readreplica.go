@@ -10,7 +10,6 @@ import (
 	"github.com/keelson-db/keelson/internal/pb/keelsonpb"
 	"github.com/keelson-db/keelson/internal/replication"
 	"github.com/keelson-db/keelson/internal/service/maintenance"
-	"github.com/keelson-db/keelson/internal/state/membership"
 )
 
 const (
@@ -19,11 +18,6 @@ const (
 	// awayAfter is how long a read replica has had no answer from a leader when it counts as having been away.
 	awayAfter = 5 * lagInterval
 )
-
-// isReplica reports whether a member is a read replica.
-func (ms *members) isReplica(id uint64) bool {
-	return ms.data.machine.Members().IsReplica(membership.ID(id))
-}
 
 // followLag measures how far this member is behind the leader, if it is a read replica.
 func (ms *members) followLag(ctx context.Context) error {

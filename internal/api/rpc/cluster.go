@@ -96,7 +96,7 @@ func (s *clusterServer) add(ctx context.Context, urls []string, learner bool) (i
 		return 0, nil, err
 	}
 	slices.Sort(urls)
-	c := command.MemberChange{Kind: command.AddVoter, Member: newMemberID(urls, time.Now()), PeerURLs: urls}
+	c := command.MemberChange{Kind: command.AddVoter, Member: s.unusedMemberID(urls), PeerURLs: urls}
 	if learner {
 		c.Kind = command.AddLearner
 		list, err = s.addLearner(ctx, c)

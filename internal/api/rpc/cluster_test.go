@@ -181,6 +181,20 @@ func TestPeerURLsAreChecked(t *testing.T) {
 	wantError(t, "add with a URL that is taken", err, rpctypes.ErrGRPCPeerURLExist)
 }
 
+// TestMemberIsAddedAgainAtOnce adds and removes the same URLs so often that some rounds share a second.
+func TestMemberIsAddedAgainAtOnce(t *testing.T) {
+	h := newFixture(t, nil)
+	for round := range 10 {
+		added, err := h.cluster.MemberAdd(t.Context(), &pb.MemberAddRequest{PeerURLs: newURL(1), IsLearner: true})
+		if err != nil {
+			t.Fatalf("round %d: %v", round, err)
+		}
+		if _, err := h.cluster.MemberRemove(t.Context(), &pb.MemberRemoveRequest{ID: added.Member.ID}); err != nil {
+			t.Fatalf("round %d: %v", round, err)
+		}
+	}
+}
+
 // TestMemberIDMatchesEtcd compares with an ID that etcd 3.7.3 generated.
 func TestMemberIDMatchesEtcd(t *testing.T) {
 	if id := newMemberID([]string{"http://127.0.0.1:32381", "http://127.0.0.1:32380"}, time.Unix(1795840080, 0)); id != 0x810fcc67dd1898fc {

@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+
+	"github.com/keelson-db/keelson/internal/state/membership"
 )
 
 // peerURLs parses and normalizes the peer URLs of a member, and keeps their order. It returns
@@ -45,4 +47,14 @@ func newMemberID(urls []string, now time.Time) uint64 {
 	sorted := slices.Sorted(slices.Values(urls))
 	sum := sha1.Sum([]byte(strings.Join(sorted, "") + strconv.FormatInt(now.Unix(), 10)))
 	return binary.BigEndian.Uint64(sum[:8])
+}
+
+// unusedMemberID returns an ID for a new member that no removed member has had. The current second's may be used up:
+// a member can rejoin twice in one second, and a clock can step back.
+func (s *clusterServer) unusedMemberID(urls []string) uint64 {
+	at := time.Now()
+	for s.table.Removed(membership.ID(newMemberID(urls, at))) {
+		at = at.Add(time.Second)
+	}
+	return newMemberID(urls, at)
 }

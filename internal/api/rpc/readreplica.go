@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"time"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
@@ -30,7 +29,7 @@ func (m *Membership) AddReplica(ctx context.Context, addresses []string) (uint64
 		return 0, ErrReplicaLevel
 	}
 	slices.Sort(urls)
-	c := command.MemberChange{Kind: command.AddReplica, Member: newMemberID(urls, time.Now()), PeerURLs: urls}
+	c := command.MemberChange{Kind: command.AddReplica, Member: m.server.unusedMemberID(urls), PeerURLs: urls}
 	if _, err := m.server.rules.proposeMemberChange(ctx, c); err != nil {
 		return 0, err
 	}

@@ -25,9 +25,13 @@ func CheckContinues(l *raftlog.Log, applied state.Position) error {
 		return fmt.Errorf("the raft log holds entries %d to %d, but the state is applied up to entry %d: %w",
 			first, last, applied.Index, ErrLogMismatch)
 	}
-	if term, err := l.Term(applied.Index); err != nil || term != applied.Term {
-		return fmt.Errorf("entry %d has term %d in the raft log and term %d in the state (%v): %w",
-			applied.Index, term, applied.Term, err, ErrLogMismatch)
+	term, err := l.Term(applied.Index)
+	if err != nil {
+		return fmt.Errorf("read the term of entry %d in the raft log: %w: %w", applied.Index, err, ErrLogMismatch)
+	}
+	if term != applied.Term {
+		return fmt.Errorf("entry %d has term %d in the raft log and term %d in the state: %w",
+			applied.Index, term, applied.Term, ErrLogMismatch)
 	}
 	return nil
 }
