@@ -344,7 +344,10 @@ type logSignal chan struct{}
 
 func (s logSignal) Write(line []byte) (int, error) {
 	if strings.Contains(string(line), "truncated the raft log") {
-		s <- struct{}{}
+		select {
+		case s <- struct{}{}:
+		default:
+		}
 	}
 	return len(line), nil
 }

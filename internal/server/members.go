@@ -127,7 +127,7 @@ func (ms *members) keepLog(s *Server) {
 	})
 	ms.logCompactor = maintenance.NewLogCompactor(maintenance.LogCompactorOptions{
 		Log: ms.data.log, Engine: ms.data.engine, Machine: ms.data.machine, KeepAfter: ms.retention.KeepAfter,
-		Disk: ms.env.space, SyncLog: ms.replica.SyncLog,
+		Disk: ms.env.space, SyncLog: ms.replica.SyncLog, Logger: ms.log,
 	})
 }
 

@@ -13,9 +13,12 @@ import (
 	"github.com/keelson-db/keelson/internal/replication"
 )
 
-// A call waits for a member that is behind for the election timeout divided by this. A shorter wait gets the call to
-// another member sooner. A longer one makes the hundred attempts of etcd's client last through a longer outage.
-const waitDivisor = 4
+// How long a call waits for a member that is behind. A shorter wait gets it to another member sooner. But etcd's client
+// gives up after a hundred attempts, and they must last until the call's deadline in case no member is well.
+const (
+	deadlineDivisor = 30 // the call waits this part of the time that it has left,
+	electionDivisor = 4  // and at least this part of an election timeout
+)
 
 // The reasons to step aside. Clients see these texts.
 var (
@@ -64,8 +67,8 @@ func New(o Options) *Monitor { return &Monitor{opts: o} }
 // Well reports whether Admit would admit every call without waiting. It is cheap.
 func (m *Monitor) Well() bool { return m == nil || !m.behind.Load() && !m.opts.OutOfSpace() }
 
-// Admit returns ErrOutOfSpace or ErrBehind if a call that needs the log should go to another member. It may wait for a
-// part of the election timeout.
+// Admit returns ErrOutOfSpace or ErrBehind if a call that needs the log should go to another member. It may wait for
+// the member to catch up.
 func (m *Monitor) Admit(ctx context.Context, client Client) error {
 	switch {
 	case m.Well():
@@ -82,11 +85,22 @@ func (m *Monitor) Admit(ctx context.Context, client Client) error {
 	select {
 	case <-caughtUp:
 		return nil
-	case <-time.After(m.opts.Election / waitDivisor):
+	case <-time.After(m.patience(ctx)):
 		return ErrBehind
 	case <-ctx.Done():
 		return ctx.Err()
 	}
+}
+
+// patience returns how long a call waits for a member that is behind. That is never longer than it would have waited
+// for its answer.
+func (m *Monitor) patience(ctx context.Context) time.Duration {
+	longest := replication.RequestTimeout + 2*m.opts.Election
+	deadline, ok := ctx.Deadline()
+	if !ok {
+		return longest
+	}
+	return min(max(time.Until(deadline)/deadlineDivisor, m.opts.Election/electionDivisor), longest)
 }
 
 // AdmitStream is Admit for a stream, and does not wait. The returned context is cancelled, with the reason as its

@@ -16,6 +16,7 @@ import (
 const (
 	election    = time.Second
 	readTimeout = replication.RequestTimeout + 2*election
+	attempts    = 100 // of etcd's client
 )
 
 // member is a replica whose reads take a chosen time, with its monitor.
@@ -60,8 +61,10 @@ func pass(d time.Duration) {
 
 func (m *member) wantCalls(t *testing.T, plain, retrying error) {
 	t.Helper()
+	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
+	defer cancel()
 	for client, want := range map[Client]error{Plain: plain, Retrying: retrying} {
-		if err := m.Admit(t.Context(), client); !errors.Is(err, want) {
+		if err := m.Admit(ctx, client); !errors.Is(err, want) {
 			t.Errorf("a call of client %d gets %v, want %v", client, err, want)
 		}
 	}
@@ -134,14 +137,15 @@ func TestStreamsStayWithoutLeader(t *testing.T) {
 // TestSlowMemberStillServes checks that a client with one endpoint gets through, however slow the member is, as long as
 // its reads do not time out.
 func TestSlowMemberStillServes(t *testing.T) {
-	const attempts = 100 // of etcd's client
 	withMember(t, func(t *testing.T, m *member) {
 		wantStreams := m.openStreams(t)
 		m.readTime.Store(int64(readTimeout - election/2))
 		refusals := 0
 		for range 50 {
 			pass(election / 3)
-			for try := 1; m.Admit(t.Context(), Retrying) != nil; try++ {
+			ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+			t.Cleanup(cancel)
+			for try := 1; m.Admit(ctx, Retrying) != nil; try++ {
 				refusals++
 				if try == attempts {
 					t.Fatal("the client has given up")
@@ -152,6 +156,26 @@ func TestSlowMemberStillServes(t *testing.T) {
 			t.Error("the member has never been behind")
 		}
 		wantStreams(nil, nil)
+	})
+}
+
+// TestAttemptsLastUntilDeadline checks that a client waits out a lost quorum for as long as its program allows.
+func TestAttemptsLastUntilDeadline(t *testing.T) {
+	withMember(t, func(t *testing.T, m *member) {
+		m.leader.Store(0)
+		m.readTime.Store(int64(time.Hour))
+		pass(2 * election)
+		for _, timeout := range []time.Duration{5 * time.Second, time.Minute} {
+			ctx, cancel := context.WithTimeout(t.Context(), timeout)
+			defer cancel()
+			var err error
+			for range attempts {
+				err = m.Admit(ctx, Retrying)
+			}
+			if !errors.Is(err, context.DeadlineExceeded) {
+				t.Errorf("the last attempt within %v gets %v", timeout, err)
+			}
+		}
 	})
 }
 

@@ -3,6 +3,7 @@ package maintenance
 import (
 	"context"
 	"fmt"
+	"log/slog"
 	"time"
 
 	"github.com/keelson-db/keelson/internal/state"
@@ -48,11 +49,15 @@ type LogCompactorOptions struct {
 	// freed by the next synced append, and a member that refuses writes has none.
 	Disk    *diskspace.Guard
 	SyncLog func()
+	Logger  *slog.Logger // may be nil
 }
 
 // LogCompactor truncates the raft log up to the last entry that the state machine holds durably, and that nobody else
 // needs.
-type LogCompactor struct{ opts LogCompactorOptions }
+type LogCompactor struct {
+	opts      LogCompactorOptions
+	truncated uint64 // the last entry that this run has dropped
+}
 
 // NewLogCompactor returns a LogCompactor with the given options.
 func NewLogCompactor(o LogCompactorOptions) *LogCompactor { return &LogCompactor{opts: o} }
@@ -100,9 +105,14 @@ func (c *LogCompactor) compact() (unflushed bool, err error) {
 		return false, fmt.Errorf("truncate the raft log: %w", err)
 	}
 	to := c.opts.KeepAfter()
-	if err := c.opts.Log.Compact(min(to, durable.Index)); err != nil {
+	last := min(to, durable.Index)
+	if err := c.opts.Log.Compact(last); err != nil {
 		return false, fmt.Errorf("truncate the raft log: %w", err)
 	}
+	if last > c.truncated && c.opts.Logger != nil {
+		c.opts.Logger.Debug("truncated the raft log", "index", last)
+	}
+	c.truncated = max(c.truncated, last)
 	if c.short() {
 		c.opts.SyncLog()
 	}

@@ -13,6 +13,7 @@ import (
 	"go.uber.org/zap"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 
 	"github.com/keelson-db/keelson/test/harness"
@@ -24,6 +25,9 @@ const writeTimeout = time.Minute
 // responseCounter counts the responses that etcd's client library receives, including those that it hides by retrying a
 // write.
 type responseCounter struct {
+	// anonymous hides that the client is etcd's, so that a member keeps its calls waiting instead of stepping aside.
+	anonymous bool
+
 	mu        sync.Mutex
 	responses map[string]map[codes.Code]int // by method
 }
@@ -44,6 +48,11 @@ func (a *responseCounter) client(t testing.TB, members ...*harness.Member) *clie
 }
 
 func (a *responseCounter) intercept(ctx context.Context, method string, in, out any, conn *grpc.ClientConn, invoke grpc.UnaryInvoker, opts ...grpc.CallOption) error {
+	if a.anonymous {
+		sent, _ := metadata.FromOutgoingContext(ctx)
+		sent.Delete("client-api-version")
+		ctx = metadata.NewOutgoingContext(ctx, sent)
+	}
 	err := invoke(ctx, method, in, out, conn, opts...)
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -152,7 +161,9 @@ func writeDuringOutage(ctx context.Context, t *testing.T, c *harness.Cluster, la
 		})
 	}
 	for method := range all {
-		heard.wait(t, method+" is answered while there is no quorum", func() bool { return heard.count(codes.DeadlineExceeded, method) > 0 })
+		heard.wait(t, method+" is answered while there is no quorum", func() bool {
+			return heard.count(codes.DeadlineExceeded, method)+heard.count(codes.Canceled, method) > 0
+		})
 	}
 	for _, m := range others {
 		c.Launch(t, m)
@@ -216,6 +227,7 @@ var putAndTxn = []string{"/etcdserverpb.KV/Put", "/etcdserverpb.KV/Txn"}
 func startUniqueKeyWriters(t testing.TB, c *harness.Cluster, clients int) *uniqueKeyWriters {
 	t.Helper()
 	w := &uniqueKeyWriters{stop: make(chan struct{}), written: map[string]bool{}}
+	w.anonymous = true
 	for i := range clients {
 		client := w.client(t, c.Members...)
 		w.writing.Go(func() {
