@@ -73,18 +73,20 @@ func (c *testCluster) overwrite(keys, times int) {
 	c.put(0, "is there a leader?")
 	conn, value := c.members[0].connect(c.t), make([]byte, 1<<20)
 	kv, ctx := pb.NewKVClient(conn), c.t.Context()
-	if _, err := kv.DeleteRange(ctx, &pb.DeleteRangeRequest{Key: []byte{0}, RangeEnd: []byte{0}}); err != nil {
-		c.t.Fatal(err)
-	}
+	// On a busy machine a request may time out, and these can be repeated.
+	c.members[0].await(c.t, "all keys are deleted", func() bool {
+		_, err := kv.DeleteRange(ctx, &pb.DeleteRangeRequest{Key: []byte{0}, RangeEnd: []byte{0}})
+		return err == nil
+	})
 	for i := range keys * times {
 		rand.Read(value)
-		put, err := kv.Put(ctx, &pb.PutRequest{Key: []byte{byte(1 + i%keys)}, Value: value})
-		if err == nil {
-			_, err = kv.Compact(ctx, &pb.CompactionRequest{Revision: put.Header.Revision, Physical: true})
-		}
-		if err != nil {
-			c.t.Fatal(err)
-		}
+		c.members[0].await(c.t, "a key is written and compacted", func() bool {
+			put, err := kv.Put(ctx, &pb.PutRequest{Key: []byte{byte(1 + i%keys)}, Value: value})
+			if err == nil {
+				_, err = kv.Compact(ctx, &pb.CompactionRequest{Revision: put.Header.Revision, Physical: true})
+			}
+			return err == nil
+		})
 	}
 }
 
@@ -92,7 +94,8 @@ func (c *testCluster) overwrite(keys, times int) {
 // to a state of 4 MiB and drop the log that it needs.
 func leaveBehind(t *testing.T, stateMiB int) (*testCluster, *testMember) {
 	t.Helper()
-	c := newTestCluster(t)
+	// Values this large outlast the short election timeout of other tests under the race detector.
+	c := newTestCluster(t, "--heartbeat-interval=100", "--election-timeout=1000")
 	behind := c.members[2]
 	c.overwrite(stateMiB, 1)
 	c.put(2, "the member has its state")
