@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/keelson-db/keelson/internal/raft/consensus"
 	"github.com/keelson-db/keelson/internal/storage/raftlog"
 )
 
@@ -15,16 +14,20 @@ const warnSync = time.Second
 // write or sync the content of the disk is unknown.
 func (r *Replica) RunAppend() error {
 	for {
-		for _, a := range r.appends.take() {
+		for queue := r.appends.take(); len(queue) > 0; {
+			g := firstGroup(queue)
 			r.workTimer.start(&r.workTimer.append)
-			if err := r.append(a); err != nil {
+			if err := r.append(g); err != nil {
 				return err
 			}
 			r.workTimer.stop(&r.workTimer.append)
-			for _, m := range a.Messages {
-				r.send(m) // the leader repeats its request if a response is lost
+			for _, a := range queue[:g.appends] {
+				for _, m := range a.Messages {
+					r.send(m) // the leader repeats its request if a response is lost
+				}
+				r.report(func(now time.Time) { r.core.Appended(now, a) })
 			}
-			r.report(func(now time.Time) { r.core.Appended(now, a) })
+			queue = queue[g.appends:]
 		}
 		select {
 		case <-r.appends.ready:
@@ -42,11 +45,11 @@ func (r *Replica) RunAppend() error {
 // segments. It does not wait.
 func (r *Replica) SyncLog() { r.syncLog.Wake() }
 
-func (r *Replica) append(a *consensus.Append) error {
-	if !a.Write {
+func (r *Replica) append(g group) error {
+	if !g.write {
 		return nil
 	}
-	timing, err := r.log.Append(raftlog.Batch{HardState: a.HardState, Entries: a.Entries, Sync: true})
+	timing, err := r.log.Append(g.batch)
 	if err != nil {
 		return fmt.Errorf("append to the log: %w", err)
 	}

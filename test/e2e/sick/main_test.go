@@ -81,7 +81,7 @@ func (c cell) name() string {
 		parts = append(parts, s.name+"/"+string(s.role))
 	}
 	if len(c) > 1 {
-		return "pair/" + strings.ReplaceAll(strings.Join(parts, ","), "/", "-")
+		return "pair/" + strings.ReplaceAll(strings.Join(parts, "-then-"), "/", "-")
 	}
 	return parts[0]
 }
